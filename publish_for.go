@@ -26,7 +26,7 @@ import (
 //
 //	vatwork.PublishFor(node, "device", func(ctx context.Context, program transport.VatID) (fleet.Device, error) {
 //		key, err := findDevice(ctx, program)
-//		return saved.At[fleet.Device](node, "device", key), err
+//		return devices.At(node, key), err
 //	})
 //
 // Such a program calls [Dial] with a key file, and then [Find]. Its ID (see [transport.Identity.ID]) is authenticated.

@@ -22,7 +22,7 @@ import (
 //	err := vatwork.ServeTwoParty(node, l, vatwork.Find[greeting.Greeter](node, "greeter"))
 //
 // x is their bootstrap capability. They get nothing else, except for the references that its methods return or pass to
-// their callbacks. x can be any reference: a local object, or the result of [Find], saved.At or saved.Live. To let
+// their callbacks. x can be any reference: a local object, or the result of [Find], saved.DurableKind.At or saved.Live. To let
 // operators choose the address and the object, use Config.TwoParty instead.
 //
 // The clients are unauthenticated, so l controls who may connect: use Unix socket permissions, or client certificates

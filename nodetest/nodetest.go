@@ -210,8 +210,8 @@ func (c *Cluster) runHeldHooks() {
 	}
 }
 
-// Advance moves the clock forward for durable objects on all nodes. At each time set by saved.WakeAt, it pauses and
-// waits for the Wake method, so a daily report runs seven times in a week. Objects read the clock with saved.Now.
+// Advance moves the clock forward for durable objects and saved references on all nodes. At each saved.Reminder, it
+// pauses and waits for the method, so a daily report runs seven times in a week. Objects read the clock with saved.Now.
 // Advance also waits for messages from saved.Send, and for their retries that come due, so Advance(0) settles a workflow.
 //
 // In a simulation, time.Sleep moves all clocks. Advance is faster for days and weeks, because it skips their gossip.

@@ -30,7 +30,7 @@ type Collection[T any] struct {
 	values recipeForm[*T]
 }
 
-// CollectionOf adds a collection to a kind from [Declare], [KindOf] or [NewKind]. Call it before [Serve]:
+// CollectionOf adds a collection to a kind from [Declare]. Call it before [Serve]:
 //
 //	var history = saved.CollectionOf(rooms, "history", func(m chat.Message) saved.IndexKey { return saved.IndexKey{m.Number} })
 //

@@ -24,8 +24,7 @@
 // method's context tells it the object's [Key] and [Node], the time ([Now]), and since when a message or reminder is [Due].
 // See docs/durable-objects.md.
 //
-// Lower-level forms work with the same data: [KindOf] and [At] take a kind's name as a string, [Set], [Get] and [Range] store
-// bytes, [SetRecipe] writes only the state, and [WakeAt] sets one reminder without a name.
+// [SaveLink] returns a revocable URI for a durable object, which programs outside the cluster can [Dial].
 //
 // # Messages
 //
@@ -53,8 +52,8 @@
 //
 // A saved reference is a persistent capability: a URI that you can put in a database, an email or a configuration file.
 //
-// A store keeps each object's persisted state as a recipe, which is a struct from a Cap'n Proto schema. The host builds
-// the object from its recipe when it is called. All objects of a kind have the same recipe type:
+// Besides links to durable objects, a store from [Open] can keep objects of its own, which have no key and last as long as
+// their URIs. Only those need [KindOf] and [SetRecipe]. The host builds such an object from its recipe when it is called:
 //
 //	rooms := saved.KindOf("room", chat.RoomMethods, openRoom)
 //	store, err := saved.Open(ctx, node, saved.Options{}, rooms)
@@ -68,7 +67,7 @@
 //
 //	room := saved.Live[chat.Room](node, uri)
 //
-// Like vatwork.Find, [At] and [Live] return references that reconnect. Like vatwork.Lookup, [Lookup] and [Restore]
+// Like vatwork.Find, [DurableKind.At] and [Live] return references that reconnect. Like vatwork.Lookup, [Lookup] and [Restore]
 // return references to the current host, which you can hand off.
 //
 // Any other program needs only the URI:
@@ -112,7 +111,7 @@
 // effect as revocation.
 //
 // A holder can derive more URIs with [Save]. They are revoked along with the original, or individually by [Revoke].
-// URIs from Kind.Save and Store.Share are independent of each other.
+// URIs from PlainKind.Save and Store.Share are independent of each other.
 //
 // # Failover of saved references
 //
@@ -125,4 +124,16 @@
 //
 // Acknowledged changes are on disk. If an object can't be activated, the call fails and the next call tries again. An
 // error with the code [Gone] is permanent: the reference was revoked or has expired.
+//
+// # Deprecated names
+//
+// These still work, but new programs don't need them:
+//
+//	NewKind, Update, Kind.Save               use Declare and StartWrite, or KindOf and SetRecipe for Open
+//	At                                       use DurableKind.At
+//	Get, Set, Range, Entries, Entry          use a Collection
+//	WakeAt, Wake, Waker                      use Reminder
+//	Held, Membership, Ownership, Presence    use package database
+//	RestoreBy, HostFunc, ReadListed          are for Vatwork's own packages
+//	Object.Client, Service.WakeDue           use ReferenceTo and nodetest
 package saved

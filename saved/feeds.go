@@ -10,13 +10,14 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/saved/internal/route"
+	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // Event limits.
 const (
-	MaxEventBytes = keyed.MaxEventBytes // bytes of an event; beyond: the write fails
-	MaxEvents     = keyed.MaxEvents     // events per write; beyond: the write fails
+	MaxEventBytes = 64 << 10 // bytes of an event; beyond: the write fails
+	MaxEvents     = 1000     // events per write; beyond: the write fails
 )
 
 // Emit appends an event to the object's feed as part of a [Write] or [StartWrite], atomically with the other changes:
@@ -51,12 +52,12 @@ type Event struct {
 func (e Event) Read(into ref.Struct) error { return storeapi.Unmarshal(e.Data, into) }
 
 // Missed is the error code that tells a consumer that events were deleted before it read them. See [ServeOptions].
-const Missed = route.Missed
+const Missed vat.ErrorCode = "events were missed"
 
 // Diverged is the error code that tells a consumer that its cursor is past events that the store no longer has, because
 // the store was restored from a backup or lost writes in a failover. Resume from a cursor that is older than the backup,
 // or start over.
-const Diverged = storeapi.Diverged
+const Diverged vat.ErrorCode = "the cursor is from a discarded history"
 
 // Follow yields the events of all objects of a kind, and waits for more until ctx is done:
 //

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/index"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // An Index finds the durable objects of a kind by their persisted state, which has the type R.
@@ -43,7 +44,7 @@ func (k *PlainKind[R]) decode(recipe []byte) (R, error) {
 
 var indexName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,40}$`)
 
-// IndexOf adds an index to a kind from [Declare], [KindOf] or [NewKind]. Call it before [Serve]:
+// IndexOf adds an index to a kind from [Declare]. Call it before [Serve]:
 //
 //	var byDue = saved.IndexOf(jobs, "due", 1, func(j farm.Job) []saved.IndexKey {
 //		return []saved.IndexKey{{j.Status, time.Unix(j.Due, 0)}}
@@ -132,7 +133,7 @@ type Row[R any] struct {
 
 // Unindexed is the error code that tells a query that its results may lack an object, because the object's stored state is
 // damaged, or the index function fails on it. Fix the function, or write or remove the object.
-const Unindexed = indexapi.Unindexed
+const Unindexed vat.ErrorCode = "an object is missing from the index"
 
 // Find yields the rows that match q, in the order of their index keys. It sees every write that was acknowledged before
 // it began, and activates no object:

@@ -11,8 +11,11 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/route"
 )
 
-// SaveLink is like [Store.SaveKey], for any cluster member. Some node must have a store; see [Open]. If there are
-// several stores, any of them may hold the reference.
+// SaveLink saves a reference to a durable object and returns its URI, which is called a link. It stays valid when the object
+// moves, until it expires or [RevokeLink] revokes it. Holders use [Dial] or [Live], and their calls go through the store's node.
+//
+// Any cluster member can call SaveLink, but some node must have a store; see [Open]. If there are several stores, any of
+// them may hold the reference.
 func SaveLink(ctx context.Context, at vatwork.Finder, kind, key string, all ...Term) (uri string, err error) {
 	return references.SaveLink(withoutKey(ctx), at, kind, key, termsOf(all))
 }

@@ -4,17 +4,16 @@ import (
 	"context"
 
 	"github.com/vatwork/vatwork/saved/internal/keyed"
-	"github.com/vatwork/vatwork/saved/internal/messages"
 )
 
 // Limits on messages between durable objects. A method that handles a message may exceed the last two by as much again,
 // and its replies have room for another MaxOutbox, so that objects with full outboxes can still reply to each other.
 // Senders with few undelivered messages may exceed MaxShardOutbox, up to three times that.
 const (
-	MaxMessageBytes = messages.MaxBytes    // bytes in the arguments of a message from Send; beyond: the write fails
-	MaxMessages     = messages.MaxPerWrite // messages per write; beyond: the write fails
-	MaxOutbox       = messages.MaxPerPair  // undelivered messages from one object to another; beyond: the write fails as overloaded
-	MaxShardOutbox  = messages.MaxPerShard // undelivered messages from all objects of a shard; beyond: the write fails as overloaded
+	MaxMessageBytes = 64 << 10 // bytes in the arguments of a message from Send; beyond: the write fails
+	MaxMessages     = 10_000   // messages per write; beyond: the write fails
+	MaxOutbox       = 10_000   // undelivered messages from one object to another; beyond: the write fails as overloaded
+	MaxShardOutbox  = 50_000   // undelivered messages from all objects of a shard; beyond: the write fails as overloaded
 )
 
 // Send adds messages for other durable objects to a [Write] or [StartWrite]:
@@ -23,7 +22,7 @@ const (
 //	return saved.Write(ctx, saved.Recipe(next), saved.Send(func(ctx context.Context) error { return to.Credit(ctx, cents) }))
 //
 // The write runs calls once. Each call made with that function's context is recorded instead of sent, and returns at once.
-// It must be on a reference from [DurableKind.At] or [At], to a method without results, and without references in its arguments. Otherwise,
+// It must be on a reference from [DurableKind.At], to a method without results, and without references in its arguments. Otherwise,
 // or if calls returns an error, the write fails and changes nothing. calls may make no call. If the outbox is full, the method
 // fails as overloaded, and the object is deactivated, so that its memory matches the disk again. Calls that the function
 // makes with the method's own context fail, because they would bypass the outbox.

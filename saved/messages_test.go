@@ -138,7 +138,7 @@ func TestSendMistakes(t *testing.T) {
 	atPost(t, func(p *post) {
 		for want, mistake := range (scripts{
 			"not a durable object": func(ctx context.Context, w *wallet) error { return walletapi.NewWallet(w).Refund(ctx, 1) },
-			"from saved.At":        func(ctx context.Context, _ *wallet) error { return walletapi.Wallet{}.Refund(ctx, 1) },
+			"from DurableKind.At":  func(ctx context.Context, _ *wallet) error { return walletapi.Wallet{}.Refund(ctx, 1) },
 			"has results":          func(ctx context.Context, w *wallet) error { _, _ = w.At("shared/b").Read(ctx); return nil },
 			"references in":        func(ctx context.Context, w *wallet) error { return w.At("shared/b").Befriend(ctx, w.At("shared/c")) },
 			"valid kind and key":   func(ctx context.Context, w *wallet) error { return w.At("shared/").Refund(ctx, 1) },

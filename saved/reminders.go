@@ -10,50 +10,54 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/keyed"
 )
 
-// Wake sets the object's wake-up time, like [WakeAt].
+// Wake is like [Reminder], for an object's one reminder without a name. The object must be a [Waker].
+//
+// Deprecated: Use [Reminder]. Keep the Wake method until the times that are already set have passed.
 func Wake(at time.Time) Change { return keyed.Wake(at) }
 
-// A Waker is an object that is called at the time it set with [WakeAt].
+// A Waker is an object that is called at the time it set with [Wake] or [WakeAt].
+//
+// Deprecated: Use [ReminderHandler].
 type Waker interface {
 	// Wake runs like any other method. If it fails, it is retried with a backoff from one second up to an hour.
 	Wake(ctx context.Context) error
 }
 
-// WakeAt schedules an object's Wake method (see [Waker]) for the given wall-clock time, or soon after if no node serves
-// the object then. ctx must come from one of its methods, such as Wake itself. A later call replaces the time, and the
-// zero time cancels it. For multiple timers, see [Reminder].
+// WakeAt is a [Write] of only [Wake].
 //
-// When WakeAt returns nil, the time is on disk. Wake runs at least once: if its node fails meanwhile, it runs again on
-// the next node. A waiting object uses no memory.
-//
-// A time set while Wake is running or awaiting a retry takes effect once Wake succeeds. So Wake can schedule its next
-// run first, and then do work that may fail. If another method has set the time meanwhile, a run that has called [Due] can't
-// replace it.
+// Deprecated: Use [Reminder]. Keep the Wake method until the times that are already set have passed.
 func WakeAt(ctx context.Context, at time.Time) error { return Write(ctx, Wake(at)) }
 
 // Limits on an object's reminders.
 const (
-	MaxReminders         = keyed.MaxReminders         // named reminders per object; beyond: the write fails
-	MaxReminderNameBytes = keyed.MaxReminderNameBytes // bytes in a reminder's name; beyond: the write fails
+	MaxReminders         = 100 // named reminders per object; beyond: the write fails
+	MaxReminderNameBytes = 64  // bytes in a reminder's name; beyond: the write fails
 )
 
-// Reminder schedules a named reminder as part of a [Write] or [StartWrite]. The zero time cancels it.
+// Reminder schedules a named reminder as part of a [Write] or [StartWrite]. It replaces an earlier time for that name, and
+// the zero time cancels it.
 //
 //	err := saved.Write(ctx, saved.Reminder("warn", end.Add(-time.Hour)), saved.Reminder("expire", end))
 //
-// The write fails unless the object is a [ReminderHandler]. Each reminder is independent and behaves as described for
-// [WakeAt]: one that fails is retried without delaying the others.
+// The write fails unless the object is a [ReminderHandler]. OnReminder runs at the given wall-clock time, or soon after if no
+// node serves the object then. It runs at least once: if its node fails meanwhile, it runs again on the next node. A reminder
+// that fails is retried without delaying the others. A waiting object uses no memory.
+//
+// A time set while the reminder is running or awaiting a retry takes effect once it succeeds. So OnReminder can schedule its
+// next run first, and then do work that may fail. If another method has set the time meanwhile, a run that has called [Due]
+// can't replace it.
 func Reminder(name string, at time.Time) Change { return keyed.Reminder(name, at) }
 
 // A ReminderHandler is an object that is called at the times it set with [Reminder].
 type ReminderHandler interface {
-	// OnReminder runs like any other method of the object, and is retried like Wake.
+	// OnReminder runs like any other method of the object. If it fails, it is retried with a backoff from one second up to
+	// an hour.
 	OnReminder(ctx context.Context, name string) error
 }
 
 // Now returns the current time for a durable object. ctx must come from one of its methods or its open function.
 //
-// Use it instead of time.Now for anything related to [WakeAt], so that tests can advance the clock with
+// Use it instead of time.Now for the time of a [Reminder] or for [Expires], so that tests can advance the clock with
 // nodetest.Cluster.Advance.
 func Now(ctx context.Context) time.Time { return keyed.Now(ctx) }
 

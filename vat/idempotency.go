@@ -21,7 +21,7 @@ const (
 // WithIdempotencyKey returns a context whose calls on durable objects take effect at most once, however often they are
 // repeated:
 //
-//	err := saved.At[bank.Account](node, "account", "alice").Deposit(vat.WithIdempotencyKey(ctx, paymentID), 100)
+//	err := accounts.At(node, "alice").Deposit(vat.WithIdempotencyKey(ctx, paymentID), 100)
 //
 // The object commits the method's writes together with its results or its error. A later call of the same method on the
 // same object with the same key gets that outcome, and the method doesn't run. With different arguments it fails as

@@ -1,5 +1,7 @@
 package suite
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 	"errors"

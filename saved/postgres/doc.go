@@ -2,7 +2,8 @@
 //
 //	pool, err := sql.Open("pgx", "postgres://chat@db1.example.com,db2.example.com/chat?target_session_attrs=read-write&connect_timeout=2")
 //	if err != nil { … }
-//	store, err := saved.Open(ctx, node, saved.Options{Shared: postgres.New(pool, postgres.Options{})}, rooms)
+//	shared := postgres.New(pool, postgres.Options{})
+//	_, err = saved.Serve(ctx, node, saved.ServeOptions{Shared: shared}, saved.Implement(rooms, chat.RoomMethods, openRoom))
 //
 // It supports PostgreSQL 12 or later with any database/sql driver. Import one yourself, such as
 // github.com/jackc/pgx/v5/stdlib or github.com/lib/pq.

@@ -2,6 +2,8 @@
 
 package postgres
 
+//lint:file-ignore SA1019 Deprecated names have to keep working.
+
 import (
 	"context"
 	"database/sql"

@@ -1,5 +1,7 @@
 package node
 
+//lint:file-ignore SA1019 Deprecated names have to keep working.
+
 import (
 	"context"
 	"errors"

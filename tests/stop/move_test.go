@@ -1,5 +1,7 @@
 package stop_test
 
+//lint:file-ignore SA1019 Deprecated names have to keep working.
+
 import (
 	"context"
 	"errors"

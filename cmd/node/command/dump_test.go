@@ -1,5 +1,7 @@
 package command
 
+//lint:file-ignore SA1019 Deprecated names have to keep working.
+
 import (
 	"bytes"
 	"context"

@@ -115,7 +115,7 @@ func (r *Recorder) encodeLocked(call capability.RecordedCall) (Outgoing, error) 
 	case call.Err != nil:
 		err = call.Err
 	case !isDurable:
-		err = storeapi.Refuse(storeapi.InvalidArgument, "the receiver is not a durable object: get it from saved.At, with a valid kind and key (1 to %d bytes), or make an ordinary call from a reminder", route.MaxKeyBytes)
+		err = storeapi.Refuse(storeapi.InvalidArgument, "the receiver is not a durable object: get it from DurableKind.At, with a valid kind and key (1 to %d bytes), or make an ordinary call from a reminder", route.MaxKeyBytes)
 	case call.HasResults:
 		err = errors.New("the method has results: use one without, and let it reply with a Send of its own")
 	case call.HasReferences:
@@ -123,7 +123,7 @@ func (r *Recorder) encodeLocked(call capability.RecordedCall) (Outgoing, error) 
 	case len(call.Params) > MaxBytes:
 		err = storeapi.Refuse(storeapi.LimitExceeded, "the arguments have %d bytes: at most %d are allowed, so split them into several messages", len(call.Params), MaxBytes)
 	case kind != nil && findMethod(kind, call.Method.InterfaceID, call.Method.MethodID) == nil:
-		err = fmt.Errorf("the kind %q has no such method: check the kind and the type given to saved.At", to.Kind)
+		err = fmt.Errorf("the kind %q has no such method: check the kind and the type given to saved.Declare", to.Kind)
 	}
 	if err != nil {
 		return Outgoing{}, err

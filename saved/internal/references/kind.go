@@ -22,7 +22,7 @@ type Kind struct {
 // errNoStore is the error of methods that need a store.
 func (k *Kind) errNoStore() error {
 	if k.IsServed.Load() {
-		return fmt.Errorf("saved: the kind %q has durable objects, which saved.At reaches and saved.Keys lists. "+
+		return fmt.Errorf("saved: the kind %q has durable objects, which DurableKind.At reaches and saved.Keys lists. "+
 			"This method is for the separate objects of a store from saved.Open", k.Name)
 	}
 	return fmt.Errorf("saved: the kind %q has no store: give it to saved.Open", k.Name)
