@@ -1,0 +1,96 @@
+# The manual as a site, for Debian's mkdocs and mkdocs-material. "mkdocs serve" shows it, and "./check site" checks it.
+site_name: Vatwork
+site_description: An actor runtime for Go clusters, with durable objects
+site_url: https://vatwork.github.io/vatwork/
+strict: true
+hooks: [.ci/site/hooks.py]
+
+extra:
+  # Links that leave docs lead here. With repo_url, each page would also query GitHub's API.
+  source: https://github.com/vatwork/vatwork/blob/main/
+
+theme:
+  name: material
+  custom_dir: .ci/site
+  font: false # Otherwise they come from another host.
+  features: [navigation.sections, search.highlight]
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: teal
+      accent: teal
+      toggle: {icon: material/weather-night, name: Use dark colors}
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: teal
+      accent: teal
+      toggle: {icon: material/weather-sunny, name: Use light colors}
+
+plugins:
+  - search:
+      separator: '[^A-Za-z0-9_]+' # so that StartWrite finds saved.StartWrite(ctx)
+
+markdown_extensions:
+  - sane_lists
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # as on GitHub
+
+nav:
+  - Overview: README.md
+  - Start:
+      - tutorial.md
+      - concepts.md
+      - designing.md
+      - guarantees.md
+      - correctness.md
+      - comparison.md
+  - Durable objects:
+      - Kinds, state and keys: durable-objects.md
+      - reminders.md
+      - messages.md
+      - feeds.md
+      - indexes.md
+      - patterns.md
+      - saved-references.md
+  - Build:
+      - services.md
+      - actors.md
+      - calls.md
+      - errors.md
+      - streams.md
+      - references.md
+      - handoff.md
+      - stopping.md
+      - web.md
+      - testing.md
+      - schemas.md
+      - capnpc-go.md
+      - interop.md
+  - Operate:
+      - production.md
+      - operating.md
+      - deployment.md
+      - access.md
+      - security.md
+      - telemetry.md
+      - overload.md
+      - troubleshooting.md
+      - upgrades.md
+      - backups.md
+  - Look up:
+      - commands.md
+      - limits.md
+      - exceptions.md
+      - performance.md
+      - untagged.md
+      - Go API: https://pkg.go.dev/github.com/vatwork/vatwork
+  - Contribute:
+      - Source: https://github.com/vatwork/vatwork
+      - contributing/internals.md
+      - contributing/limits.md
+      - contributing/wire.md
+      - contributing/protocol-actors.md
+      - contributing/handoff-messages.md
