@@ -77,8 +77,8 @@
 // named recipient can accept a handoff. A reference's Resolve method waits until its handoff is complete.
 //
 // If the host is unreachable or refuses the recipient, calls are proxied through the introducer, in order. After a dial
-// timeout (Limits.Dial) or a refusal, handoffs avoid that host for Limits.Unreached. If the session with the host is
-// lost during a handoff, the reference breaks, and calls in flight fail as disconnected. [Vat.Handoffs] counts these
+// timeout (Limits.Dial) or a refused handoff, handoffs avoid that host for Limits.Unreached. If the session with the host
+// is lost during a handoff, the reference breaks, and calls in flight fail as disconnected. [Vat.Handoffs] counts these
 // outcomes.
 //
 // # Call forwarding

@@ -163,11 +163,14 @@ func (p *peer) receive(m *rpc.Message) {
 	}
 }
 
-// refused handles the Abort of a peer that refuses this vat. Handoffs avoid the peer for a while, because a refusal may take seconds.
+// refused handles the Abort of a peer that refuses this vat. If a handoff was refused, later ones avoid the peer for a while,
+// because a refusal may take seconds. Any other refusal says nothing about handoffs: a node admits strangers whom a member introduces.
 func (p *peer) refused(why *rpc.Exception) {
 	lost := rpc.Disconnect("%s refuses this vat: %s", p.name(), why.Reason)
 	lost.Details, lost.Cause = why.Details, session.ErrRefused
-	p.all.remember(p.id, lost)
+	if p.session.IsIntroduced() {
+		p.all.remember(p.id, lost)
+	}
 	p.session.Refused(lost)
 }
 
