@@ -41,3 +41,26 @@ struct SessionState {
 interface Digest {
   start @0 (first :Int64);
 }
+
+interface Account {
+  add @0 (cents :Int64);
+  read @1 () -> (cents :Int64);
+}
+
+struct AccountState {
+  cents @0 :Int64;
+}
+
+interface Tenant {
+  submit @0 (job :Text);
+  done @1 ();
+}
+
+struct TenantState {
+  running @0 :UInt32;
+  waiting @1 :List(Text);
+}
+
+interface Job {
+  run @0 (tenant :Text);
+}

@@ -319,6 +319,170 @@ func DigestMethods(all []ref.Method, s DigestServer) []ref.Method {
 	)
 }
 
+type Account struct{ ref.Ref }
+
+func (x Account) Add(ctx context.Context, cents int64) error {
+	c := ref.Begin(ctx, x.Ref, &account_add, capnp.ObjectSize{DataSize: 8}, 0)
+	c.Params().SetInt64(0, cents)
+	return ref.Run(c)
+}
+
+func (x Account) Read(ctx context.Context) (cents int64, err error) {
+	c := ref.Begin(ctx, x.Ref, &account_read, capnp.ObjectSize{}, 0)
+	r := c.Wait()
+	defer c.End()
+	return r.Int64(0), r.Err()
+}
+
+// AccountServer has the methods of an object.
+type AccountServer interface {
+	Add(ctx context.Context, cents int64) error
+	Read(ctx context.Context) (cents int64, err error)
+}
+
+// NewAccount returns a reference to a new object, which runs its calls one at a time.
+func NewAccount(s AccountServer) Account {
+	return Account{Ref: ref.New(AccountMethods(nil, s), s)}
+}
+
+// AccountMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func AccountMethods(all []ref.Method, s AccountServer) []ref.Method {
+	return append(all,
+		ref.Handle(&account_add, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			cents := p.Int64(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Add(ctx, cents)
+		}),
+		ref.Handle(&account_read, func(ctx context.Context, c *ref.Incoming) error {
+			cents, err := s.Read(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
+			r.SetInt64(0, cents)
+			return r.Err()
+		}),
+	)
+}
+
+type AccountState struct {
+	Cents int64
+}
+
+func (*AccountState) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8} }
+
+func (x *AccountState) ReadCapnp(r ref.Reader) {
+	x.Cents = r.Int64(0)
+}
+
+func (x *AccountState) WriteCapnp(w ref.Writer) {
+	w.SetInt64(0, x.Cents)
+}
+
+type Tenant struct{ ref.Ref }
+
+func (x Tenant) Submit(ctx context.Context, job string) error {
+	c := ref.Begin(ctx, x.Ref, &tenant_submit, capnp.ObjectSize{PointerCount: 1}, len(job))
+	c.Params().SetText(0, job)
+	return ref.Run(c)
+}
+
+func (x Tenant) Done(ctx context.Context) error {
+	c := ref.Begin(ctx, x.Ref, &tenant_done, capnp.ObjectSize{}, 0)
+	return ref.Run(c)
+}
+
+// TenantServer has the methods of an object.
+type TenantServer interface {
+	Submit(ctx context.Context, job string) error
+	Done(ctx context.Context) error
+}
+
+// NewTenant returns a reference to a new object, which runs its calls one at a time.
+func NewTenant(s TenantServer) Tenant {
+	return Tenant{Ref: ref.New(TenantMethods(nil, s), s)}
+}
+
+// TenantMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func TenantMethods(all []ref.Method, s TenantServer) []ref.Method {
+	return append(all,
+		ref.Handle(&tenant_submit, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			job := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Submit(ctx, job)
+		}),
+		ref.Handle(&tenant_done, func(ctx context.Context, _ *ref.Incoming) error {
+			return s.Done(ctx)
+		}),
+	)
+}
+
+type TenantState struct {
+	Running uint32
+	Waiting []string
+}
+
+func (*TenantState) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 8, PointerCount: 1}
+}
+
+func (x *TenantState) ReadCapnp(r ref.Reader) {
+	x.Running = r.Uint32(0)
+	x.Waiting = r.Texts(0)
+}
+
+func (x *TenantState) WriteCapnp(w ref.Writer) {
+	w.SetUint32(0, x.Running)
+	w.SetTexts(0, x.Waiting)
+}
+
+type Job struct{ ref.Ref }
+
+func (x Job) Run(ctx context.Context, tenant string) error {
+	c := ref.Begin(ctx, x.Ref, &job_run, capnp.ObjectSize{PointerCount: 1}, len(tenant))
+	c.Params().SetText(0, tenant)
+	return ref.Run(c)
+}
+
+// JobServer has the methods of an object.
+type JobServer interface {
+	Run(ctx context.Context, tenant string) error
+}
+
+// NewJob returns a reference to a new object, which runs its calls one at a time.
+func NewJob(s JobServer) Job {
+	return Job{Ref: ref.New(JobMethods(nil, s), s)}
+}
+
+// JobFunc returns a new Job that calls f for Run.
+func JobFunc(f func(ctx context.Context, tenant string) error) Job { return NewJob(job_func(f)) }
+
+type job_func func(ctx context.Context, tenant string) error
+
+func (f job_func) Run(ctx context.Context, tenant string) error {
+	return f(ctx, tenant)
+}
+
+// JobMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func JobMethods(all []ref.Method, s JobServer) []ref.Method {
+	return append(all,
+		ref.Handle(&job_run, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			tenant := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Run(ctx, tenant)
+		}),
+	)
+}
+
 var (
 	user_read       = capnp.Method{InterfaceID: 0xe6b729aec644cf47, MethodID: 0, InterfaceName: "user.capnp:User", MethodName: "read"}
 	user_setEmail   = capnp.Method{InterfaceID: 0xe6b729aec644cf47, MethodID: 1, InterfaceName: "user.capnp:User", MethodName: "setEmail"}
@@ -329,6 +493,11 @@ var (
 	eraser_erase    = capnp.Method{InterfaceID: 0xc22b7b8d7c44a4ee, MethodID: 0, InterfaceName: "user.capnp:Eraser", MethodName: "erase"}
 	session_touch   = capnp.Method{InterfaceID: 0xe12197fc3819a906, MethodID: 0, InterfaceName: "user.capnp:Session", MethodName: "touch"}
 	digest_start    = capnp.Method{InterfaceID: 0xd0a741abf5369361, MethodID: 0, InterfaceName: "user.capnp:Digest", MethodName: "start"}
+	account_add     = capnp.Method{InterfaceID: 0xaba5e0d357d265b5, MethodID: 0, InterfaceName: "user.capnp:Account", MethodName: "add"}
+	account_read    = capnp.Method{InterfaceID: 0xaba5e0d357d265b5, MethodID: 1, InterfaceName: "user.capnp:Account", MethodName: "read"}
+	tenant_submit   = capnp.Method{InterfaceID: 0xcc62f402987c4093, MethodID: 0, InterfaceName: "user.capnp:Tenant", MethodName: "submit"}
+	tenant_done     = capnp.Method{InterfaceID: 0xcc62f402987c4093, MethodID: 1, InterfaceName: "user.capnp:Tenant", MethodName: "done"}
+	job_run         = capnp.Method{InterfaceID: 0xd6ff47ad8b7ec73f, MethodID: 0, InterfaceName: "user.capnp:Job", MethodName: "run"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -337,23 +506,30 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqcV2tsE9kVPmeu7fGYRM4wkQoRlaECSoISSFJakgo5RInS9EEzcVFL4EeH+DYYbMfMTETTpkKtgij0oRYQL6lqqz5IioCC2tJWjVooRUJC3V2tFHa1QlqW
-N0sWhd3sg93VrO615+HY2dj7x574nnPud875zpcza2+TNl9j5SkJBDXjD1hLJ99a9L2tt68B+kFQuv19yjXfMSBW13MdV8/WXrwH8gLiGgEq0/4fKS1+EaB5
-nV9E5SZ7tBL/ubl1dOzEj0GuQgCfCKA89L8GPuvIH30Xd40cmMwe+JGd1AYeAXOMAlrxK6Sm9b1Np0GtQmYgsMB3AwICKssC5wCt7t98Wtrd9YVnbujmh4EQ
-gs/a9O93uy43VpzxXDoVeAo+64Xf/uLw2VfrDnkOpgPPwGetevOuFvbtf+CJNRNYyGL9euZuXJVHJnI4+NEGsYbBmA4woN96uIT0nR94AOoCFNyCcMDKuuCf
-lBaRP4n3Aa3jI//vvhidOVdQvAPBg0ptkBmuCO5XhtiTdWVF3fpM7aKfgyw7Jfpf8CmgMhxkN//9yerrP3i75Z3sOc/mWpBlc0L9Sc2N//7rjMexuVLipbvE
-PX+38sZPv3h/9/uuZ7Ms8dJduX5u/OifKx6AvABnJ/NL6YJSKbEnSdoDaL3x+46Rn31/9eWCZCakQ8o+bvhDqUsZZ0/WyX9ufbz0L3smQV5og52QGNj038Rb
-NUu+ecE9aL7EsPqsgaWf2vhSamxfPhbuekk6qPxDEoFYgfHF6z84tuxWAYgp6aTyVw7ivNSlvMxB3Lv62dGV95+8CLJi3zWVvevw6zsn77SvHPOcTGcrcmfs
-Uf+RUfqY9Xc2jJbQZWWa3zElsbpqhz8/c3rjqecLwNDQIaU+xDke6lJU9mR9Pfarrm0ffmUG1IU2s5Q/hJ4BKltCLNhE6ugrm0fXHvcUZjzEwSbSJtXTWpKs
-MalhDpmJ5Johg+paJsG/G/rDWiadUZcjeqZ1Y51LVXlDr4eKG5o8bW/p8/S1pdXThHVNnmI3truFket3ejKvbw1vNqhusY+YqZmANNKZ0hJJi3/GTA2ISaOd
-umZQPdKZypjDe2PUMBKDaSv3HYOwqZk02pEYoIZpZXPSMkDSGSd331y5s9RbNxsU9R5EtYr4PSqEturIu+tAkKmIrtCgrSfyli+DIKsiCo6QoC0ccmcrCHKL
-iMSRDLQVQq7vA0FeIYZ1qsXb0DKoyTMGgDaMxmmSmrQNrTT9rrlpKLUdCNXbsAfRyU/MAtfBznG+FPUGdtXynoimaynDiSPkn2q6yE7toP4So/ZGqTGUNA3V
-R3wAPgSQK5sA1CBBtVrAiMFahFUuqQCxCnAOFL3UCLNoDozA/DDsArIUtBQaaoWDpLMdQG0jqH5VQBmxmg2Q3M3gdRBUewREoRoFAPlrrQDqlwiq3xBwrxaP
-69QwsAIErACMmIO7aNr+K5oeSm2nOkogoOTJI1QcjlFGlxzPXlZSYrqtIsVNTIORNhdfmv+CLLlsYHOd5mhSRgdyni6mgubaFjmylBPcHgSqOxwtKEu+DSPB
-J7zB5p+Xza0um+dqPikeKtvEkqUoyoWQZvXIvl5jbN1GUN3hoTBlP36boJp0KZxgOOME1YyAMsFqJAByiv24g6BqChihjDklsTran9QSKaMgT8zlGePCW2Jm
-nSmNJJIsqyBXWXtfQXsxkRubuCIiOisJ2quHvLgdBLlSjHBEbbhXp0mqGTRfEjF7DRPREhvPrRt4UHsevD2vc3seZl52nfKYnRejrKnxehafmjyL8qYm65qr
-kyOKc8hzHgvyxKxImBLFLN+zqJgVMckTM//8F/BZgSyt7NRqWd+WE1TXeoalnuW7iqD6uVnNnCN5h0yRWDks1zXRoHyZ8HGa25ss2purLDOa+8UI1YsTmP2M
-eqld5otRA49ld2cWhbwW0Z6y+Ol1zXYH3QYGi1uUzI4MMYcLpzdjDnsI8PHFjlEjzDZAt9r2yo72hu5U2xwc6t9RWG2+Q5LBdIkVya2cDTya80/GOy9FLEqs
-SL5n0XkpYlLGvNj7sqmZSLM1c8TgM64YiDQdZ2/x6If8bdPjT0tLqSMxIFLDdPtjv8Wg/bri9McwNd0s7A9f6tEssT3ZV4AGHsuZhrk07zsJ3TALEhVmhylv
-ZPJcC0aGFLcw4KMAAAD//3bNpB0=
+eNqcWHtsFNfVv2dml9n1PsbDwMdDiUwQ4QNHcTBuU3CF1nZtuZACHoyVAkHq2HsDa3bHy8ysKCmplYqWJpQ+ICQYKWpRm4aUEhLSlBYVtSE4yC1t2qQlaaO2
+kITwCAEpCW2hQVPdO3vn4R3Xs/3HM957zrnn/M7vnHvPzLscbYk0pl5JI075cXSCNeP0R1MfWPP2CIIo4uTbYqvltcJ5xFudr7S//MzcI+8iKcG7QgjkkdhX
+ZCkmINSUigkgv0Berdyv/rpm6/6hryOpFhCKCAjJL8beQhHr0R9GjmzY8vBpeyEKZAXilxBRzCCwsif46c3Xlx1ASi0QAY4YPhbnAIF8PXYIgbX4e7fGN3Z+
+6oZruunFeA2giLXsl//qPN6YPOjZdDj+AYpYf9j37V3PnKnf6VkYid9AEWvOh+dUMbLtgsfWb+MTia3vXjuXVaQtx8p+0KXJNdOJGyNx4ujnL97Cr35u3QWk
+JIBzAaEOy6nEj2Sphr7VnEdg7dnyu8VHMtcOVYCnJh6RIUEEb9Zsk5eSN+vE7fULinOnfhNJkgPRE4kPEMhKguz8s6t3nHrwHwv/aa/TaPYlSDRDyvbpr7/0
+i4MexaZzCQrdENX8/uzXv/Hp8xv/7Wo2XUxQ6E6cOvT0Y88mLyApAaODySUPy+eoj2cTmxBYV37QvmXHl+44XhHM7uROeW2SCK5KdsoPkTdr79E1l2f8ZNNp
+JE1kzu5OEme1nwpnp99y72F3oWkoyRFf1s2Y0vpGYf9X/b5Q1aHkI/J3kgLirQlPT1vw8eO3na1wYji5V95BnXg42Sk/R5149+X/3zr7/NXXkCSzvYbtvXa9
+13/6nbbZ+z0rI0mKyDv7L/U9uhVfJvkd7YaUOi6P0D2GkwRXddfd1w60PvX7CmcWpXbK0RTleKpTnkverOXdT3Ted/Oea0iZyJglP5i6gUBuTBFjxwqPvdmz
+dd4eDzAPpaizL+BX733tzJMHKrb5c2qvvJluU0ptk4fpNk0df3v+8U9uvoQU2dlmcpqwaIRuk8d3t/9xztmTbuTytDRJzNRv7bhyct7Wi56FW+lCT9MUeVls
+/fMei01qmtJrcpqYXH7/BqMN8x8HQfZk+ri8Nk25QWV3tWzZw33Ue6oiluvpnfIQFdyd3iafI2/W1GNf0w+/Jd2wIbGJvVCkO79PreVrj4rKqTfe9mC2SKRp
+7E3235Petuw9D/9aRdITlj/19yvbP5N4ybPQId5AkZv9z0759c/nvOmPwa7CP4lH5VaRvC0SSSVkTn55+8FO63RFEFD7gDxCBYfFTvl98mbt+3Dt4f+bcuEq
+kkSnrBfWvkpiEEkMxVnRyWfON//GXo/Yy39BESunmVjX1Dx/l4kNs2Tm8neVDKyrxRx9NvSJalErKgsAPE06V+92KAmv8HQgPN9T7epqTzmrzZ7aWzvfU2Or
+2tx6kHr6PYTvafbQUmlzOSAt7fckeWkzw1Va3OvBbfFMscfAukX+dJuqiQDXdRTUXN6if7tNFfEmznToqoH1uo5C0dw82I0NIzegWeVnNxJN1cSZ9tw6bJiD
+rX19AyXNtMpPtroSa6pmWvaj20SCamJhyUCvZUOoFhGvFR2oI2NBTZBu7jEw6F0ASi0f9Zx1wM42aWM94iQsgHucATu1pFVLECcpAnDOcQXseJI6mhEnLRSA
+dw4mYOeQdOdqxEm3C6KO1WwLWAY2KUIIoRbIZHEem7gFLA1/0VxWKvQiHust0AXgxCfYjuuIxTheiHoD2WpWV52qqwXDscP5V1VdIKvMaDSk1RUZbJTypqFE
++AhCEUBISs1HSInxoEzioM4gSYNal8MIoBbBGF6swIZIrDluTBjfDQYgCUEtgKEkHU862hBSWnhQPseBBDCJdDtpMXGvnQeliwPgJgGHCKsRUj7Lg7KSg0E1
+m9WxYUAScZBEUGcObMAa+y+jlQq9WIc44iDuiaMm2B2jiiw5misIpLzppooPFjENQtqy/fj4G9jkYo6NtVqmSRUZKGu6PlUkl0mUyVKNcVYIWHc4WgGLX4aQ
+4H/cgfHPy+Zml81jJZ8PNmUnMXQrytDGie1+xLZXCVvv40FZ76EwJj9+gQcl71I4R/zM8qAUOZB4mAQ8QlKB/LieB8XkoA4T5oRidaYvr+YKRkWcUI6zm7bi
+kJF1FFQ+lydRxWiXZbdiYNdfqXE+7YgAzsUX2AVXmtaGOCkl1FGPWmBQx3msGtjfEsHehjTRkImn0g3UKKsHb87r3ZyLRIvh5GO2z0ZVVePVDK4an0R1VWOr
+lnFymuIY7dnHAl8zCzATspn5NQObWYCIr5lFx9+A1gqyacVCm0vyNosHZZ6nWO4k8c7hQfnEqGSOEbxDprrualiuq4KB6WUiQmnO5iVg85EkEZpHhTqsBxOY
+/Ax62CzTi1QDtcWyM4pCXolMV1X89Kra2QE3gbFgidDsKPLm5srqLZqbPQT472B3Y0MkN0YXbTYYApsDHbTNgVLf+kq06Z2TH9BCIlK+ojZQa84h462XAImQ
+iPg1A+slQKSKemH3a1M1AduYOc1gptsMBKxlIYo4iCL/bdOjj8OF1J5bJ2DDdPPDZmVgQ7GTH8NUdbMyP3QIADNkeuyRoYHacqphrJ53f043zIpAudFmqisZ
+n2pgyQRIhCRIa1+fSEYg9wxl3wSADf9S40x2hrKxH9iYL02rp2eooGazLVCeO0bjTacsXgsLeHkoa1Cz2aDz0wt3H9ZMIxBun5GqDlCvZvAB6pOo7gBlqmwu
+qmytPonqeOJTZTypDrp4sJnwZKLjdFAzGH9vwW8hZDtYiTVB9fKXfQcC9r1Hamxm/GUfeoB92GH8zRil3kLObAExO6AFHKD0k0DolmF/QGiwbQZdk7ydsX+g
+N/CSFGDECA2JRzOw6QeIVDHxlbUJVAETn2+1qtLzagaXnk9idOlFQxi3mTX6btfm3u2cq11b+WrXzsGgXtK0nLYOYoiDGILBTWrOJP+nEXTxQNOXRgGMyZjV
+3POWDPTantnnGvsWCOyjnyTNpOeaoJc0P0VRxlYPCcWSgd4GvaSxoXesidSkiAXOJx4LvpE43L7Op5ggk4yv/wkAAP//N+OYQA==
 `
