@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/jobs/jobapi"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
+)
+
+var jobs = saved.Declare[jobapi.Job, jobapi.JobState]("job")
+
+// A job is a durable object. Its state can't hold references, so it holds a worker's name and a link's URI.
+type job struct{ jobapi.JobState }
+
+func openJob(_ context.Context, state jobapi.JobState) (jobapi.JobServer, error) {
+	return &job{state}, nil
+}
+
+func (j *job) Start(ctx context.Context, text string) error {
+	if j.Text != "" && j.Text != text {
+		return errors.New("the job has started with another text")
+	}
+	j.Text = text
+	if err := saved.StartWrite(ctx, saved.Recipe(j.JobState)); err != nil {
+		return err
+	}
+	_, err := j.Output(ctx)
+	return err
+}
+
+// Output asks the job's worker for the output. If that worker is gone, another one starts over.
+func (j *job) Output(ctx context.Context) (jobapi.Output, error) {
+	if j.Text == "" {
+		return jobapi.Output{}, errors.New("the job has not started")
+	}
+	workers, err := vatwork.Members[jobapi.Worker](ctx, saved.Node(ctx), "worker")
+	if err != nil {
+		return jobapi.Output{}, err
+	}
+	worker := workers[rand.IntN(len(workers))]
+	for _, w := range workers {
+		if w.HolderName == j.Worker {
+			worker = w
+		}
+	}
+	if worker.HolderName != j.Worker {
+		j.Worker = worker.HolderName
+		if err := saved.StartWrite(ctx, saved.Recipe(j.JobState)); err != nil {
+			return jobapi.Output{}, err
+		}
+	}
+	output := worker.Object.Run(ctx, saved.Key(ctx), j.Text) // waits for the commit
+	vat.Go(ctx)
+	return output, output.Resolve(ctx) // Returning earlier would cancel Run.
+}
+
+func (j *job) Share(ctx context.Context) (link string, err error) {
+	if j.Link != "" {
+		return j.Link, nil
+	}
+	j.Link, err = saved.SaveLink(ctx, saved.Node(ctx), jobs.Name(), saved.Key(ctx), saved.Only(jobapi.ViewerMethods), saved.Only(jobapi.OutputMethods))
+	if err != nil {
+		return "", err
+	}
+	return j.Link, saved.StartWrite(ctx, saved.Recipe(j.JobState))
+}
+
+// Unshare revokes the link before it forgets it, so that a retry can finish after a crash.
+func (j *job) Unshare(ctx context.Context) error {
+	if j.Link == "" {
+		return nil
+	}
+	if err := saved.RevokeLink(ctx, saved.Node(ctx), j.Link); err != nil {
+		return err
+	}
+	j.Link = ""
+	return saved.StartWrite(ctx, saved.Recipe(j.JobState))
+}
+
+// hostLinks keeps the store of links open until the node has stopped. Run it in a goroutine: if the database is shared, one node
+// at a time has the store, and the others wait in Open to take over.
+func hostLinks(node *vatwork.Node, shared saved.SharedDatabase) {
+	store, err := saved.Open(node.Context(), node, saved.Options{Shared: shared})
+	if err == nil {
+		<-node.Vat().Done()
+		err = store.Close()
+	}
+	if err != nil && !errors.Is(err, context.Canceled) {
+		node.Logger().Error("the store of links has failed", "err", err)
+	}
+}
+
+// serveJobs hosts jobs, and gives the owner its own. Without a shared database, they are in the node's file.
+func serveJobs(ctx context.Context, node *vatwork.Node, shared saved.SlotDatabase, owner transport.VatID) error {
+	vatwork.PublishFor(node, "job", func(_ context.Context, client transport.VatID) (jobapi.Job, error) {
+		if client != owner {
+			return jobapi.Job{}, errors.New("unknown client")
+		}
+		return jobs.At(node, string(client)), nil
+	})
+	_, err := saved.Serve(ctx, node, saved.ServeOptions{Shared: shared}, saved.Implement(jobs, jobapi.JobMethods, openJob))
+	return err
+}
