@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -31,6 +32,9 @@ type callback struct {
 	isClosed   atomic.Bool
 
 	unanswered chan struct{} // has an element for each one-way message that the page has; nil unless x has a streaming method
+
+	backlog capability.Backlog
+	begun   atomic.Int64 // counts the one-way messages and stream items that have left the queue
 }
 
 // Each message that a page hasn't answered has a goroutine, and the page may be frozen.
@@ -101,6 +105,17 @@ func (x *callback) Shutdown() {
 		x.s.drop(x.ask(`"close"`, &document{Text: []byte("[]")}))
 	}
 	x.s.sendRelease(x.id)
+	x.s.mu.Lock()
+	defer x.s.mu.Unlock()
+	delete(x.s.callbacks, x)
+}
+
+// BelongsToPage implements capability.PageObject, so that a page that doesn't answer can't hold up a stop.
+func (x *callback) BelongsToPage(backlog capability.Backlog) {
+	x.backlog = backlog
+	x.s.mu.Lock()
+	defer x.s.mu.Unlock()
+	x.s.callbacks[x] = struct{}{}
 }
 
 // isIncomplete reports whether the call has failed that should have written the stream.
@@ -112,6 +127,9 @@ func (x *callback) isIncomplete() bool {
 
 // run serves a call of Go on x: it makes the call in the page, and returns the result.
 func (x *callback) run(ctx context.Context, m *method, in *ref.Incoming) error {
+	if m.isStreaming || isOneWay(in) {
+		x.begun.Add(1)
+	}
 	if err := m.load(); err != nil {
 		return err
 	}

@@ -31,22 +31,24 @@ type session struct {
 	message document     // the last message of the page; its memory is reused
 	runners pool.Runners // make the calls that have waited for a result
 
-	mu           sync.Mutex      // guards the fields below, and those of exports
-	exports      map[int]*export // what the page can name, by id
-	lastPush     int             // the id of the page's last expression
-	lastObject   int             // the id of the last object that the page got
-	expected     map[int]*export // what the page has still to send: results of Go's calls, and promises in its arguments
-	lastCall     int             // the id of the last call by Go
-	calls        int             // how many calls of the page run or wait: see reserve
-	pulled       int             // how many results the page waits for
-	bytes        int             // what the page uses of Limits.Bytes
-	isStopping   bool            // the session ends when no call of the page runs
-	lastEvicted  int             // the last id that evictLocked has removed from exports
-	nextEviction int             // the id of the page at which makeRoomLocked may evict again
+	mu           sync.Mutex             // guards the fields below, and those of exports
+	exports      map[int]*export        // what the page can name, by id
+	lastPush     int                    // the id of the page's last expression
+	lastObject   int                    // the id of the last object that the page got
+	expected     map[int]*export        // what the page has still to send: results of Go's calls, and promises in its arguments
+	lastCall     int                    // the id of the last call by Go
+	calls        int                    // how many calls of the page run or wait: see reserve
+	pulled       int                    // how many results the page waits for
+	bytes        int                    // what the page uses of Limits.Bytes
+	isStopping   bool                   // the session ends when no call of the page runs
+	callbacks    map[*callback]struct{} // the page's objects that Go refers to
+	lastEvicted  int                    // the last id that evictLocked has removed from exports
+	nextEviction int                    // the id of the page at which makeRoomLocked may evict again
 }
 
 func newSession(ctx context.Context, limits Limits, main *export) *session {
 	s := &session{free: func() {}, limits: limits.withDefaults(), message: document{IsLent: true}, exports: map[int]*export{0: main}, expected: map[int]*export{}}
+	s.callbacks = map[*callback]struct{}{}
 	ctx, s.end = context.WithCancelCause(ctx)
 	s.ctx = context.WithValue(ctx, capability.PageKey{}, capability.Page(ctx.Done()))
 	s.outbox = newOutbox(s.limits.UnreadBytes, s.end)
@@ -302,9 +304,6 @@ func (s *session) stop() {
 	s.outbox.send(func(b []byte) []byte { return b })
 	s.endIfIdleLocked()
 }
-
-// BelongsToPage implements capability.PageObject, so that a page that doesn't answer can't hold up a stop.
-func (*callback) BelongsToPage() {}
 
 // endIfIdleLocked ends a session that is stopping if no call of the page runs.
 func (s *session) endIfIdleLocked() {

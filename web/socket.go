@@ -44,9 +44,16 @@ func serveSocket(w http.ResponseWriter, r *http.Request, s *session) error {
 	}()
 	var reading sync.WaitGroup
 	defer reading.Wait()
-	reading.Go(func() { s.guard(func() { s.end(s.receiveAll(c)) }) })
+	left := make(chan struct{})
+	reading.Go(func() {
+		defer close(left)
+		s.guard(func() { s.end(s.receiveAll(c)) })
+	})
 	s.watch(conn)
 
+	if context.Cause(s.ctx) == errStopping {
+		s.sendBacklog(left)
+	}
 	s.close(context.Cause(s.ctx))
 	select {
 	case <-written:

@@ -77,7 +77,7 @@ func (s stopTest) openPage(n *vatwork.Node, x ticker.Ticker, calls int) *page {
 			fmt.Fprintf(&p.log, "%s\n", text)
 			if strings.HasPrefix(string(text), `["stream"`) && !p.isFrozen.Load() {
 				asked++
-				send(`["resolve",%d,["undefined"]]`, asked)
+				go send(`["resolve",%d,["undefined"]]`, asked) // A pipe has no buffer, and the server may have stopped reading.
 			}
 		}
 	}()

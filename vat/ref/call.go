@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -91,7 +92,13 @@ func Later(c *Call, read func(Reader)) (wait func() error) {
 
 // New returns a reference to a new object, which runs its calls one at a time. x implements the methods. Its Shutdown()
 // method, if any, is called when nothing refers to the object any more.
-func New(methods []Method, x any) Ref { return newRef(engine.NewObject(methods, x)) }
+func New(methods []Method, x any) Ref {
+	r := engine.NewObject(methods, x)
+	if page, ok := x.(capability.PageObject); ok {
+		page.BelongsToPage(engine.BacklogOf(r))
+	}
+	return newRef(r)
+}
 
 // A Method is a method of an object. Generated code makes methods for New, vat.Spawn and saved.KindOf.
 type Method = server.Method

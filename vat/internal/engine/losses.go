@@ -66,7 +66,7 @@ func NoteRefusal(h *actors.Host, err error) {
 // Losses describes the recorded losses, or returns nil.
 func (e *Engine) Losses() (err error) {
 	if n := e.drain.dropped.Load(); n > 0 {
-		err = fmt.Errorf("%d values of topics were dropped, because their subscribers had stalled: %w", n, rpc.ErrClosed)
+		err = fmt.Errorf("%d values of topics or for pages were dropped, because their subscribers had stalled: %w", n, rpc.ErrClosed)
 	}
 	if first := e.drain.refusal.Load(); first != nil {
 		err = errors.Join(err, fmt.Errorf("calls of Shutdown methods or callbacks were refused, such as %v: %w", *first, rpc.ErrClosed))

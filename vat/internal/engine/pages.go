@@ -2,6 +2,7 @@ package engine
 
 import (
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 )
 
@@ -61,4 +62,28 @@ func (b *binding) belongsToPage() bool {
 	}
 	_, is := s.Value.(capability.PageObject)
 	return is
+}
+
+// A pageBacklog implements capability.Backlog. A page's object gives up its turn when it has passed a call on.
+type pageBacklog struct{ o *object }
+
+// BacklogOf returns the backlog of r, a result of NewObject.
+func BacklogOf(r *Ref) capability.Backlog { return pageBacklog{r.own} }
+
+func (p pageBacklog) Len() (n int) {
+	if e := p.o.engine(); e != nil {
+		e.Loop.RunAfter(func() {})
+	}
+	p.o.box.Each(func(x *mailbox.Entry, count int, place mailbox.Place) {
+		if x.Kind.IsMessage() && place != mailbox.Detached {
+			n += count
+		}
+	})
+	return n
+}
+
+func (p pageBacklog) CountDropped(n int) {
+	if e := p.o.engine(); e != nil {
+		e.drain.dropped.Add(int64(n))
+	}
 }
