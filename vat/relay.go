@@ -31,6 +31,7 @@ type Relay struct {
 	cfg      RelayConfig
 	membrane *session.Membrane             // for cfg.Context and cfg.Only, and nil without them; held while something refers to the relay
 	why      atomic.Pointer[error]         // see Explain
+	changed  atomic.Pointer[chan struct{}] // see AwaitHost; usually nil
 	current  atomic.Pointer[engine.Switch] // while calls go to the object unchecked, and otherwise nil; set in turns
 	onToken  func()                        // see stop.Relay; nil for most relays
 	onCall   func()                        // the same
@@ -174,11 +175,22 @@ func (x *Relay) change(f func()) {
 		x.closeSwitch()
 		f()
 	})
+	x.notify()
+}
+
+// notify wakes the callers of AwaitHost.
+func (x *Relay) notify() {
+	if changed := x.changed.Swap(nil); changed != nil {
+		close(*changed)
+	}
 }
 
 // Explain sets why calls wait. Local callers whose contexts are done meanwhile see it in their errors. nil means that
 // calls do not wait.
-func (x *Relay) Explain(why error) { x.why.Store(&why) }
+func (x *Relay) Explain(why error) {
+	x.why.Store(&why)
+	x.notify()
+}
 
 // End closes the relay, failing all queued and new calls with err. Only the first End counts. Calls that were forwarded
 // continue: see RelayConfig.Context.

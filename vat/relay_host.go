@@ -29,10 +29,11 @@ import (
 type relayHost Relay
 
 var (
-	_ driver.Host     = (*relayHost)(nil)
-	_ driver.Known    = (*relayHost)(nil)
-	_ driver.Holder   = (*relayHost)(nil)
-	_ engine.Switcher = (*relayHost)(nil)
+	_ driver.Host       = (*relayHost)(nil)
+	_ driver.Known      = (*relayHost)(nil)
+	_ driver.Holder     = (*relayHost)(nil)
+	_ engine.Switcher   = (*relayHost)(nil)
+	_ engine.NamedRelay = (*relayHost)(nil)
 )
 
 type actorFront = dormant.Front[*actors.Host] // embedded under an unexported name
@@ -249,6 +250,46 @@ func (h *relayHost) Forwards(isSending bool) flow.Forwarding {
 func (h *relayHost) lacksHost() bool {
 	why := h.Waits()
 	return why != nil && !errors.As(why, new(stop.Underway))
+}
+
+// FoundBy implements engine.NamedRelay.
+func (h *relayHost) FoundBy() string {
+	if h.onToken == nil {
+		return ""
+	}
+	return h.cfg.Name
+}
+
+// AwaitHost implements engine.NamedRelay. It holds the promise that calls would wait on, so it learns of a host even if the
+// relay leaves that again at once.
+func (h *relayHost) AwaitHost(cancel <-chan struct{}) (to graph.Destination) {
+	x, loop := (*Relay)(h), h.vat.local.Loop
+	for {
+		var changed *chan struct{}
+		isWaiting, isMissing := false, false
+		loop.Run(func() {
+			for changed == nil {
+				x.changed.CompareAndSwap(nil, new(make(chan struct{})))
+				changed = x.changed.Load()
+			}
+			if to == nil && x.err == nil && !x.isReleased {
+				to = x.destination().Hold()
+			}
+			isWaiting, isMissing = x.next != nil && x.to == to, h.lacksHost()
+		})
+		if !isWaiting {
+			return to
+		}
+		if !isMissing {
+			select {
+			case <-*changed: // also when the vat closes, which ends the relay
+				continue
+			case <-cancel:
+			}
+		}
+		loop.Run(to.Release)
+		return nil
+	}
 }
 
 // About implements driver.Known.

@@ -45,7 +45,7 @@ func (s stopTest) spawnFamily(n *vatwork.Node, f func()) map[string]greeting.Gre
 // after it, and Close reports its calls to the others.
 func TestShutdownCallsRelativesAndNames(t *testing.T) {
 	for receiver, want := range map[string]error{
-		"older sibling": nil, "own name": nil, "other node's name": nil,
+		"older sibling": nil, "own name": nil, "other node's name": nil, "own name, found late": nil, "older sibling's name": nil,
 		"parent": vatwork.ErrClosed, "child": vatwork.ErrClosed, "younger sibling": vatwork.ErrClosed,
 		"name without a host": context.DeadlineExceeded,
 	} {
@@ -56,17 +56,19 @@ func TestShutdownCallsRelativesAndNames(t *testing.T) {
 					if hasShards {
 						s.serveJobs(one, false, job{})
 					}
-					var target call
+					target := func(ctx context.Context) error { return calling(vatwork.Find[greeting.Greeter](one, "log"))(ctx) }
 					family := s.spawnFamily(one, func() { called <- target(context.Background()) })
 					switch receiver {
 					case "own name":
 						s.serve(one, "log", 0, nil)
 						target = s.found(one, "log")
+					case "own name, found late":
+						s.serve(one, "log", 0, nil)
+					case "older sibling's name":
+						s.must(vatwork.Publish(s.Context(), one, "log", family["older sibling"]))
 					case "other node's name":
 						s.serve(s.Start("two"), "log", 0, nil)
-						fallthrough
 					case "name without a host":
-						target = func(ctx context.Context) error { return calling(vatwork.Find[greeting.Greeter](one, "log"))(ctx) }
 					default:
 						target = calling(family[receiver])
 					}

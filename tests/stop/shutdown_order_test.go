@@ -2,6 +2,7 @@ package stop_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -151,5 +152,60 @@ func TestGoroutineIsRefusedAfterActorsStop(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// TestGoroutineSendsToOwnName has a Shutdown method wait for a goroutine, which sends on a reconnecting reference to a name of
+// its own node. The message runs if the name still has a host. Otherwise it is refused, and doesn't hold up the stop.
+func TestGoroutineSendsToOwnName(t *testing.T) {
+	for _, host := range []string{"stopped actor", "stopped member", "plain object", "successor"} {
+		for _, hasShards := range []bool{false, true} {
+			if host == "successor" && hasShards || host == "stopped member" && !hasShards {
+				continue // Only a node with shards keeps its names while its actors stop.
+			}
+			for _, isFresh := range []bool{false, true} {
+				t.Run(fmt.Sprint(host, " shards=", hasShards, " fresh=", isFresh), func(t *testing.T) {
+					simulateStop(t, func(s stopTest) {
+						ctx, one, two := s.Context(), s.Start("one"), s.Start("two")
+						if hasShards {
+							s.serveJobs(one, false, job{})
+						}
+						var hasRun atomic.Bool
+						count := funcActor(func(context.Context) error { hasRun.Store(true); return nil })
+						sink := ticker.NewSubscriber(count)
+						if host != "plain object" {
+							sink = s.spawnSink(one, count)
+						}
+						if host == "stopped member" {
+							s.must(vatwork.Publish(ctx, one, "sink", sink, vatwork.InGroup()))
+						} else {
+							s.must(vatwork.Publish(ctx, one, "sink", sink))
+						}
+						if host == "successor" {
+							time.AfterFunc(1500*time.Millisecond, func() { s.must(vatwork.Publish(ctx, two, "sink", s.spawnSink(two, count))) })
+						}
+						to, isLate, sent := vatwork.Find[ticker.Subscriber](one, "sink"), make(chan struct{}), make(chan error)
+						go func() {
+							if <-isLate; isFresh {
+								to = vatwork.Find[ticker.Subscriber](one, "sink")
+							}
+							sent <- to.Update(vat.OneWay(ctx), 0)
+						}()
+						s.serve(one, "work", 2*time.Second, nil)
+						s.begin(s.plain(one, "work")) // The successor publishes the name meanwhile.
+						done := s.onShutdown(one, func(context.Context) error {
+							time.Sleep(100 * time.Millisecond)
+							close(isLate)
+							return <-sent
+						})
+						s.closeWithin(3*time.Second, one)
+						err, hasHost := <-done, host == "plain object" || host == "successor"
+						if hasRun.Load() != hasHost || errors.Is(err, vat.ErrClosed) == hasHost {
+							s.Errorf("the message returned %v, and has run = %v", err, hasRun.Load())
+						}
+					})
+				})
+			}
+		}
 	}
 }

@@ -89,6 +89,9 @@ func (r *Registry) lookup(ctx context.Context, q query) (offer, error) {
 	}
 	o, err := r.lookupHost(ctx, q)
 	if err != nil && ctx.Err() == nil {
+		if kept, ok := r.keptOffer(q); ok {
+			return kept, nil
+		}
 		return r.askStopping(ctx, q, o, err)
 	}
 	return o, err

@@ -12,6 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -79,6 +80,7 @@ type Registry struct {
 	watches  map[string]map[*watch]bool
 	leases   map[string][]*lease // that references may be watching, by name
 	servers  map[transport.VatID]*directoryServer
+	kept     map[string]capnp.Client // see keepForShutdowns
 }
 
 // New returns a registry with no known members yet.
@@ -138,6 +140,9 @@ func (r *Registry) Close() {
 	host := r.host
 	r.host = capnp.Client{}
 	r.mu.Unlock()
+	if r.stopPhase() == stop.StoppingObjects {
+		r.keepForShutdowns()
+	}
 	for _, p := range held {
 		p.end("the node is closing")
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
@@ -21,13 +22,73 @@ func (r *Registry) Retire(ctx context.Context) {
 	r.mu.Lock()
 	host := r.host
 	r.host = capnp.Client{}
+	own := map[string]bool{}
+	for name, o := range r.table.own {
+		own[name] = o.held && o.Publisher == r.cfg.ID
+	}
 	r.mu.Unlock()
+	if r.stopPhase() != stop.Serving {
+		r.adapter().SetOwnNames(own)
+	}
 	r.retire()
 	host.Release()
 	select {
 	case <-r.retired:
 	case <-ctx.Done():
 	}
+}
+
+// stopPhase returns the phase of the vat's stop. It doesn't wait for Start.
+func (r *Registry) stopPhase() stop.Phase {
+	select {
+	case <-r.ready:
+		return parts.Of(r.vat).Stop.Phase()
+	default:
+		return stop.Serving
+	}
+}
+
+// keepForShutdowns is called before a stop releases the published objects. Actors' Shutdown methods are still to run, and may
+// look up a name that only this node has. So it keeps the objects that needn't be released, until the vat closes.
+func (r *Registry) keepForShutdowns() {
+	local, sole, kept := r.adapter(), map[string]bool{}, map[string]capnp.Client{}
+	r.mu.Lock()
+	for name, o := range r.table.own {
+		if o.held && o.Publisher == r.cfg.ID && !o.isShared() {
+			sole[name], kept[name] = true, o.pub.published.AddRef()
+		}
+	}
+	r.mu.Unlock()
+	local.SetOwnNames(sole) // A group's other members remain.
+	for name, c := range kept {
+		if !local.OutlivesName(c) {
+			c.Release()
+			delete(kept, name)
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.kept = kept
+	context.AfterFunc(local.Closed(), func() {
+		r.mu.Lock()
+		r.kept = nil
+		r.mu.Unlock()
+		for _, c := range kept {
+			c.Release()
+		}
+	})
+}
+
+// keptOffer returns an object of keepForShutdowns, for a lookup that has found no other host.
+func (r *Registry) keptOffer(q query) (_ offer, ok bool) {
+	r.mu.Lock()
+	c := r.kept[q.name].AddRef()
+	r.mu.Unlock()
+	if !c.IsValid() || q.client != r.cfg.ID || !r.adapter().OutlivesName(c) {
+		c.Release()
+		return offer{}, false
+	}
+	return offer{Record: Record{Name: q.name, State: Gone, Holder: r.cfg.ID, Publisher: r.cfg.ID}, cap: c}, true
 }
 
 // These calls keep names working while a vat stops.

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"capnproto.org/go/capnp/v3"
+
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
@@ -17,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -30,6 +33,8 @@ type drain struct {
 	cleanups
 	losses
 	lastLink atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
+
+	ownNames atomic.Pointer[map[string]bool] // see SetOwnNames
 
 	peersHaveAccepted atomic.Bool // A peer that is stopping, too, has calls of the class stop.Work.
 
@@ -82,6 +87,12 @@ var errStopping = (&rpc.Exception{Type: rpc.Failed, Reason: "the vat is stopping
 
 // admitCall gives c the drain token that it needs, or refuses it because its vat is stopping.
 func (d *drain) admitCall(c *Call) error {
+	if c.parcel != nil { // It has its token.
+		if d.refusesParcel(c) {
+			return errStopping
+		}
+		return nil
+	}
 	e, token := c.e, c.options.Token
 	if !e.isFinishing() || session.ClassOf(c.local.Method, nil) == stop.Background {
 		if !e.isFinishing() && d.handovers.Load() > 0 && d.isInShutdown() {
@@ -195,6 +206,86 @@ func waitsInVain(c *Call) (is bool) {
 		}
 	})
 	return is
+}
+
+// refusesParcel reports whether c, a goroutine's message that has just got its parcel, could only become a dead letter. The stop
+// waits for c from now on. But it may have ended actors since prepare, which also can't see beyond a relay that has no object.
+func (d *drain) refusesParcel(c *Call) bool {
+	if c.e.Core.Drain.Phase() < stop.StoppingObjects || c.local.Caller.IsCallback() || deputyOf(c) != nil ||
+		c.e.makerOf(c.ctx).class() != stop.Background || d.isInShutdown() {
+		return false
+	}
+	h, hasHost := receiverOf(c), true
+	if h == nil {
+		h, hasHost = d.awaitOwnName(c)
+	}
+	return !hasHost || stoppedBy(h) != nil
+}
+
+// SetOwnNames sets the names that the stopping vat publishes itself, or was the last to publish. The caller must not change them.
+func (e *Engine) SetOwnNames(names map[string]bool) { e.drain.ownNames.Store(&names) }
+
+// A NamedRelay is the host of a reconnecting reference.
+type NamedRelay interface {
+	// FoundBy returns the name that the relay looks up, or "".
+	FoundBy() string
+	// AwaitHost returns the destination of the next call, which the caller must release. It returns nil if the lookup finds
+	// no host, or cancel is closed.
+	AwaitHost(cancel <-chan struct{}) graph.Destination
+}
+
+// awaitOwnName is receiverOf for a message on a reconnecting reference to one of the vat's own names. A new reference isn't
+// connected yet, and an old one disconnects when its actor stops. So only the lookup tells whether the message could run, and
+// the sender has to wait for it to get an error. It reports false if there is no host: the next one is probably this node's next run.
+func (d *drain) awaitOwnName(c *Call) (h *actors.Host, hasHost bool) {
+	names := d.ownNames.Load()
+	if names == nil {
+		return nil, true
+	}
+	var relay NamedRelay
+	c.e.Loop.Run(func() {
+		if o, isObject := session.Behind(c.to.destination(), nil).(*session.Object); isObject {
+			relay, _ = o.Host.(NamedRelay)
+		}
+	})
+	if relay == nil || !(*names)[relay.FoundBy()] {
+		return nil, true
+	}
+	var cancel <-chan struct{}
+	if !IsForgotten(c.ctx) {
+		cancel = c.ctx.Done()
+	}
+	to := relay.AwaitHost(cancel)
+	if to == nil {
+		return nil, false
+	}
+	c.e.Loop.Run(func() {
+		defer to.Release()
+		if b := bindingAt(flow.RouteOf(to).Receiver); b != nil {
+			h = b.host()
+		}
+	})
+	return h, true
+}
+
+// OutlivesName reports whether c leads to an object of this vat that serves calls, and that a stop needn't release: an actor,
+// which the stop ends anyway, or a plain object without a Shutdown method.
+func (e *Engine) OutlivesName(c capnp.Client) bool {
+	var o *object
+	to := e.Clients.Find(c)
+	e.Loop.Run(func() {
+		defer to.Release()
+		if b := bindingAt(graph.End(to)); b != nil {
+			o = b.object
+		}
+	})
+	if o == nil {
+		return false
+	}
+	if s, isPlain := o.runner.(*Server); isPlain {
+		return s.Release == nil && s.shutdowner() == nil
+	}
+	return stoppedBy(o.host()) == nil
 }
 
 // receiverOf returns the actor of its own vat that c is known to lead to, or nil.
