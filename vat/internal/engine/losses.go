@@ -20,6 +20,7 @@ import (
 // losses records the work that a graceful stop drops or refuses before its deadline, for its result.
 type losses struct {
 	dropped    atomic.Int64          // see CountDropped
+	unsent     atomic.Int64          // see pageBacklog.CountDropped
 	refusal    atomic.Pointer[error] // the first one of a callback's call
 	companions sync.Map              // has the *session.Session of each peer that has been stopping at the same time
 }
@@ -66,7 +67,10 @@ func NoteRefusal(h *actors.Host, err error) {
 // Losses describes the recorded losses, or returns nil.
 func (e *Engine) Losses() (err error) {
 	if n := e.drain.dropped.Load(); n > 0 {
-		err = fmt.Errorf("%d values of topics or for pages were dropped, because their subscribers had stalled: %w", n, rpc.ErrClosed)
+		err = fmt.Errorf("%d values of topics were dropped, because their subscribers had stalled: %w", n, rpc.ErrClosed)
+	}
+	if n := e.drain.unsent.Load(); n > 0 {
+		err = errors.Join(err, fmt.Errorf("%d values for web pages were dropped, because the pages had stalled: %w", n, rpc.ErrClosed))
 	}
 	if first := e.drain.refusal.Load(); first != nil {
 		err = errors.Join(err, fmt.Errorf("calls of Shutdown methods or callbacks were refused, such as %v: %w", *first, rpc.ErrClosed))

@@ -84,6 +84,6 @@ func (p pageBacklog) Len() (n int) {
 
 func (p pageBacklog) CountDropped(n int) {
 	if e := p.o.engine(); e != nil {
-		e.drain.dropped.Add(int64(n))
+		e.drain.unsent.Add(int64(n))
 	}
 }
