@@ -44,10 +44,11 @@ func (r *replies) add(value int64) {
 // A host is what a process offers to its peer.
 type host struct {
 	*feed
-	system *vatwork
+	system    *vatwork
+	receivers []api.Sink
 }
 
-func (h host) Hire(_ context.Context, coordinator api.Sink) (api.Sink, error) {
+func (h *host) Hire(_ context.Context, coordinator api.Sink) (api.Sink, error) {
 	return vat.Spawn[api.Sink](h.system.vat, api.SinkMethods, func() api.SinkServer { return worker{coordinator} })
 }
 

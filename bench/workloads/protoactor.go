@@ -323,6 +323,10 @@ func (s proto) subscribeOneWay(address string, subscribers int, each tally) func
 	return func(value int64) { s.Send(f, wrapperspb.Int64(value)) }
 }
 
+func (s proto) enlist(address string, receivers int, each tally) func(int64) {
+	return s.subscribeOneWay(address, receivers, each)
+}
+
 // References in calls
 
 type protoHolder struct{ held *actor.PID }

@@ -25,7 +25,7 @@ var background, oneWay = context.Background(), vat.OneWay(context.Background())
 
 func newVatwork(name string) system {
 	s := &vatwork{news: new(feed)}
-	s.offer = api.NewHost(host{s.news, s})
+	s.offer = api.NewHost(&host{feed: s.news, system: s})
 	network := must(transport.ListenPlain("127.0.0.1:0", "vat"+name, transport.Config{}))
 	s.vat = must(vat.New(vat.Config{Network: network, Offer: s.offer}))
 	s.vat.Observe(vat.Observer{DeadLetter: func(d vat.DeadLetter) { fail(fmt.Errorf("dead letter: %v", d)) }})
@@ -321,6 +321,29 @@ func join(f api.Feed, subscribe func(api.Feed, context.Context, api.Sink) error,
 		})
 	}
 	assert(must(f.Count(background)) == int64(len(all)), "subscribers are missing") // Subscribe doesn't confirm.
+}
+
+// Messages to many remote actors
+
+func (h *host) Enlist(_ context.Context, receiver api.Sink) error {
+	h.receivers = append(h.receivers, receiver)
+	return nil
+}
+
+func (h *host) SendAll(ctx context.Context, value int64) error {
+	ctx = vat.OneWay(ctx)
+	for _, r := range h.receivers {
+		check(r.Receive(ctx, value))
+	}
+	return nil
+}
+
+func (s *vatwork) enlist(address string, receivers int, each tally) func(int64) {
+	sender := api.Host(s.feedAt(address))
+	for _, r := range s.sinks(receivers, each) {
+		check(sender.Enlist(background, r))
+	}
+	return func(value int64) { check(sender.SendAll(oneWay, value)) }
 }
 
 // References in calls

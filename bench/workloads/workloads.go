@@ -21,6 +21,7 @@ type system interface {
 	topic() (address string, publish func(int64))
 	subscribe(address string, subscribers, values int) // to the topic of this process if address is ""
 	subscribeOneWay(address string, subscribers int, each tally) (publish func(int64))
+	enlist(address string, receivers int, each tally) (sendAll func(int64))
 	coordinator(address string, jobs int64) (start func()) // with workers in this process if address is ""
 	passReference(n int)
 	returnReference(n int)
@@ -75,6 +76,7 @@ func All(size int) []Workload {
 		topicOf(scaled(10_000), 20, true),
 		broadcastOf(scaled(10_000), 20, inBurst, false), broadcastOf(scaled(10_000), 20, oneByOne, false),
 		broadcastOf(scaled(10_000), 20, inBurst, true), broadcastOf(scaled(10_000), 20, oneByOne, true),
+		fanOutOf(scaled(10_000), 20, inBurst), fanOutOf(scaled(10_000), 20, oneByOne),
 		simple("a call that passes a reference", size, 1, size, func(s system) { s.passReference(size) }),
 		simple("a call that returns a reference", size, 1, size, func(s system) { s.returnReference(size) }),
 		jobsOf(size, false), jobsOf(10*size, false),
@@ -165,6 +167,17 @@ const (
 // when the previous one has arrived.
 func broadcastOf(subscribers, values int, p pace, isRemote bool) Workload {
 	name := fmt.Sprintf("one-way topic with %s subscribers and %s, a delivery", withCommas(subscribers), p)
+	return deliveries(name, subscribers, values, p, isRemote, system.subscribeOneWay)
+}
+
+// fanOutOf sends each value to each actor of the second process, in a loop of one-way messages.
+func fanOutOf(actors, values int, p pace) Workload {
+	name := fmt.Sprintf("messages to %s remote actors and %s, a message", withCommas(actors), p)
+	return deliveries(name, actors, values, p, true, system.enlist)
+}
+
+// deliveries returns a workload in which all subscribers get all values. subscribe starts them.
+func deliveries(name string, subscribers, values int, p pace, isRemote bool, subscribe func(system, string, int, tally) func(int64)) Workload {
 	return Workload{Name: name, Units: subscribers * values, IsRemote: isRemote, prepare: func(s system, host string) Part {
 		if isRemote && host == "" {
 			addr, _ := s.topic()
@@ -174,7 +187,7 @@ func broadcastOf(subscribers, values int, p pace, isRemote bool) Workload {
 		if p == oneByOne {
 			each.arrivals = new(sync.WaitGroup)
 		}
-		publish := s.subscribeOneWay(host, subscribers, each)
+		publish := subscribe(s, host, subscribers, each)
 		return Part{run: func() {
 			for i := range int64(values) {
 				if p == oneByOne {

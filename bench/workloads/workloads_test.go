@@ -34,7 +34,7 @@ func TestStandardSizes(t *testing.T) {
 		units = append(units, w.Units)
 	}
 	want := []int{120_000, 100_000, 50_000, 40_000, 111_111, 35_421, 600_000, 200_000, 200_000,
-		200_000, 200_000, 200_000, 200_000, 100_000, 100_000, 100_000, 1e6, 100_000, 1e6}
+		200_000, 200_000, 200_000, 200_000, 200_000, 200_000, 100_000, 100_000, 100_000, 1e6, 100_000, 1e6}
 	if !slices.Equal(units, want) {
 		t.Errorf("units of work %v, want %v", units, want)
 	}

@@ -60,4 +60,6 @@ interface Coordinator extends(Sink) {
 
 interface Host extends(Feed) {
   hire @0 (coordinator :Sink) -> (worker :Sink);
+  enlist @1 (receiver :Sink) -> ();
+  sendAll @2 (value :Int64) -> ();
 }

@@ -594,6 +594,18 @@ func (x Host) Hire(ctx context.Context, coordinator Sink) (worker Sink) {
 	return worker
 }
 
+func (x Host) Enlist(ctx context.Context, receiver Sink) error {
+	c := ref.Begin(ctx, x.Ref, &host_enlist, capnp.ObjectSize{PointerCount: 1}, 0)
+	c.Params().SetRef(0, receiver.Ref)
+	return ref.Run(c)
+}
+
+func (x Host) SendAll(ctx context.Context, value int64) error {
+	c := ref.Begin(ctx, x.Ref, &host_sendAll, capnp.ObjectSize{DataSize: 8}, 0)
+	c.Params().SetInt64(0, value)
+	return ref.Run(c)
+}
+
 func (x Host) Subscribe(ctx context.Context, subscriber Sink) error {
 	return Feed(x).Subscribe(ctx, subscriber)
 }
@@ -614,6 +626,8 @@ func (x Host) Publish(ctx context.Context, value int64) error {
 type HostServer interface {
 	FeedServer
 	Hire(ctx context.Context, coordinator Sink) (worker Sink, err error)
+	Enlist(ctx context.Context, receiver Sink) error
+	SendAll(ctx context.Context, value int64) error
 }
 
 // NewHost returns a reference to a new object, which runs its calls one at a time.
@@ -639,6 +653,22 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
 			r.SetRef(0, worker.Ref)
 			return r.Err()
+		}),
+		ref.Handle(&host_enlist, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			receiver := Sink{Ref: p.Ref(0)}
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Enlist(ctx, receiver)
+		}),
+		ref.Handle(&host_sendAll, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			value := p.Int64(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.SendAll(ctx, value)
 		}),
 	)
 }
@@ -666,6 +696,8 @@ var (
 	holder_get           = capnp.Method{InterfaceID: 0x95b819a27c9bb781, MethodID: 1, InterfaceName: "api.capnp:Holder", MethodName: "get"}
 	coordinator_run      = capnp.Method{InterfaceID: 0x90e98757cd7e20a5, MethodID: 0, InterfaceName: "api.capnp:Coordinator", MethodName: "run"}
 	host_hire            = capnp.Method{InterfaceID: 0xc646530f2b9f914c, MethodID: 0, InterfaceName: "api.capnp:Host", MethodName: "hire"}
+	host_enlist          = capnp.Method{InterfaceID: 0xc646530f2b9f914c, MethodID: 1, InterfaceName: "api.capnp:Host", MethodName: "enlist"}
+	host_sendAll         = capnp.Method{InterfaceID: 0xc646530f2b9f914c, MethodID: 2, InterfaceName: "api.capnp:Host", MethodName: "sendAll"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -674,36 +706,38 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqcWX1wVNUVv2d340Kym7d3L0hDh4miWImyGsBRM8UkdDCizZiNQ9FW2nnZfSRvSPYt+94qyRgptTQSxo9UtIqkVQq1VumI1DZOizN0xIqKQ8YyDlhqxEqF
-Dg6oVInF17n37X3vvry3u9E/GF5yz/2dc3/n4557cmVfuClUH/2MoEDyw4rzzLGbLl/8fuumzQhCKECGK9vJ8alvo6C5vGZUWXT/t+9BuDLoCCEgH1QOkvWV
-YYTIusoBMkq/zPzZC/79i/99uAslMQQQCtHV26qOIiCjlXciMEG/f8uh108/jjCGwvKyqhMoZP5510hr92NfPEQ38pUhtnFJVSMCc+Cj/g93P/fsOWHjfWyj
-VCWNrTkwc4fHvBertpJ1VVSwv6qFbKdfZtfGq5sO3nn4ryg5jWtZcKZqJiAgTzM1i6bXP9R8cul2UeDayGwqcJIJjP7x3m99b/WvT3rU3RfpI/MiVN3cyADp
-pV/m56c+emUEXnsaYQkQqgC6uidyGAHJRyjY7tdfw785779vW+vsULsjR1HInNb/eDy/4uiXwsKLkcMoZF4xPGv6S/KsTcLCC2zHeNve9i1a4HmPXRXRQbKd
-2fVkZICcZnbtuB0fHPzltmcKZFuG9UfHEZDTEeqmvRvnHB48NPIPh+0FvdEAoJB5zXUPBa57Qz0m+umF6AkERI3SI22M/H3PnCfIvYKfdkY/RiFT/+ZISjog
-v+cx8Ej0ebI9ygyMtpB99MvcOdz/6fiWFZ8hfD7XfzBaSfWvefd3u3786PF3XStxQKEv19wz64H26e9MhJ9X/XMLlOyNDpCaagpf9c7+1kfw2AhKxu3zL3iy
-Ok7dXFNNCTgeeXTPC2ThGMJxrmZ79UxqwFDdXy5q/2T35sJetvRBdSXd+lg1ZeCOC9uuJJ9IY6LAHIlhH2IC66UzD3cnn9jlYaJXGiQ1EjV1ujRAFImFUO3S
-oTkPX3LO5arTEk0MRaKWvvq3tZ89ceRnbwmEn5RoYtydr6l+5F/z37UWrI3zYtRTRyRqxplLVo9UNT0wLGycG6OeevmmW7dsGP7nNo99y2KbyawYFayJtZBm
-+mW+OZQ6unR6/zMIE37Y1licRQpsCoyv37lDWEnGGIW1Y/th20t/OORR0B/rI0uYguZYC1GZgtm71Jl9kdwWlJTsgNsZ+5ieP0aPcf6DF+xbevuJ3woZsSM2
-jkLm6LFY11sHbj7jPQbuI8MUe8FjsTCQZkzVzCcPNM44tu+UkKoL7sMB6rVFmOrpXPjomk2R7DZHz4INmIVk39ae/beP/PQLwYINmObk6rv7ZrxaOficaPo+
-TD3QyyAPXHbr2t9v2fiKqDMan0917mYCczef3Hbu2RmfCjpxvIHqfHnHwFFlqPmMCJ2MU1Yq4nTn1de8feDERUPrBZta45SVdX96/K6tNSMPe1gZjg+SRXEq
-eG18gGygX+YnT6X7pZtbvhRD6GCcxt4GpmXPf65bN23HD98XQmg0TmOv9fzRWSOXnhUX9scpJaeyFSer73pqQEScSigluxni9gvu3r984PiDHvMWkefJOWbe
-2XgLuZDMQMgc33r2B2+cuuopoRZcRZhLhpbfemjvKLzlWmFR+d2hX10m3XL9Kx4FKukjcwlVMIe0kFamYGzgks8vz8XWi/X7SULrd5JQa3/Ue2xk9sY33xPX
-jxDKzxBbv1PLrerW5HRAv0LOqvRfIiVnM1mUXAggXKxyg3CNrWgXLpkVdUJlv61BqKLLOuyKt2yxUFOSDUICt94oJFtrnZATS+uEUFjSIBDf3CGQ1FzXeMuq
-3oximNerHVpGTqUQqFKbouQal8uqoeTMti61W9O1LAp3Kbm1zamUls8YjYvzK1fSxZyWzqeUHEJIukXNrJKuV5R04w1ad1rJmd/RtFxazcgobGg56QZNN0zO
-EIJsUfIaCha1ASSnBCuEpgN4d4HrZ6MAnhMGsPsK4A0ErqFr0XA4l880QVhOp5ugDcBWDdkGCx8h24TQRBMsiUQun7m4Tc7JPaAnpwRDCIUAITx3PkLJi4OQ
-vDIAGIA1EnheHULJS4OQXBiA2pVqTjegAgWgAoGkq30K/8E2IzBRSVju0SdlULui57uDhl4Eql3RpXy3UR5LTqftw4Xsw0VnI5ScEoTktACE9XxPCcMLAJMy
-nMqWMLyw7DY8OBGLhyioNDZCLDZ4xwe8s8N4MQrgivDalNaTzRuKx/sWSjiVUm1NFcU0qYkCisWUjpBIVdyhCjIeooLFYIICX5PQzGgz3E6a72iuvUPuziuT
-006hwiLFntxjqe9kHm9wgXeyuL6OZx7vYYH3rLimjmWelFUznU0gZTX6n8g+asw2UAXFw4WuJuh+X8IbnGM36komreQAO8UUAWB3oLrRgqXi1BHlfPsDeSgs
-gqQJR/AiaZM3SStpkuZnkreiWrXc8St/IAB/COD6Bu5X/gIA3upzvzZ25TOdud4mkNJaxptXlo5SVdWSSFgwF7fJEqVHLKwdTg3ldbWe1tXLg5C8JgBmVryL
-ADu3peV6SVdkw69guRU3Wn6ZrJ3tSq3O6hIXmOKVYAKIAxbBo6xxr4tRXedEdbkTFCCkSdnPhO3gKAJmn65o1eUNAOXcqbv8BQf8wYbxbFZ3w4pseGLDwqjV
-sl0lk7+gqUvJJRTZsB0l1LSJInaKcdCp5UC5s8pJQAlKCl0QchKKvziBPyxx/Y0ogOfShOIvSuAvRzyLXlE4bBo5OaOvZO1TE6xNK1lNV73kWdrAKH5pFOxJ
-cDxOi5hbM52mxe5ZGpx8CxoaYN5xWunUKPdQVL+rxV8h6F/BRO4HVBLX7hmKBg3fUmCPB02xa6P8mTiQJ7QqyqnmRxJ1L3Z0r+2Qu+VMSpmMck8Memu61YIL
-d3VhkgB8YiB0yXxWAHwowGt6OJs3mkAy5FXegm4pKFXQLYlENm/4tck3lqvmzuMBsPOoKdRy1VB8m0+3ztLNpyDr13y6l8t0zQVhypRfEaeHjQQh+Y0AmCkt
-o+d7+MHsB5q3P3FjlqnqorBfVXevl63qNvlOTeezHuCjHbuXLrjKW9fZ74NCUZ9aTFGigMHzqpxEqWLi2eFbTPylgiXbX/qIdQjhsyngQyibkJySUtQ7FG97
-SwFKvIbUzKpEYS8P36/W1wcmgtSWaWZc0naYF4Nrb1TcgeOliD7xKUUxRhGfqwGfn+HV7SiAVVp1+OAM+KAMr5iPAjgZhoA9GwM+A8NLfoICeFEYgvbwC/iU
-C9cvZpXM1PMdeiqndiBQmqCWlcwmsH8Lys0ZZbncSy/TbL6jW9W7vA6i5hdni64mOJ7Nruii7wuJbpsTZO1osUyf4sW1cqBYwzhB2naK+LibIGInQOmjMcrs
-BBOiwL1auqwKsjylRIY6/BgKKzndL5jdWO4aXFGaF8vZfmn0NXwULIY+Ib8mZ5Mnz4rBe/LNn+xCNH/tkuEGKVcyXNJ+JcMtULZkFAaCTqvC587AB8xCq8JH
-y8BHyfZAT1eMJgh3Kt4O2cIvFfyWREJXDL+Zl9ggdjFJwM741Htvu9FKJ4sg69eDuJfL9CAF4U7FN4Xdq5OyqlPxT+GvSUin3yk8rQefC4cNTXhQ8mE/8Nm+
-/aBkg9xkCEBIXiS63wKszciGVuJ1ydUaWo4NSn1elxNFyr8uJ+7wvi79JUp19mxU7hDD/0gB/K8RGNcxYqQuNacUmLEH/wIz9LZjU/cSUaAbCYriO23rcLW0
-wiy/dFPrBg2WjkIu6jfkFIOQQiiTVszb4/8HAAD//+/BoT4=
+eNqcWX1wVNUVv2d34wLZ7Nu7NwsNDhNFoSbKagCrpOJu6ChGmzEbJwVbsPOy+0jesNm37HurkBFTtDQaxo8oWESoQvGrmo5KbdMPnKEVFRULY6kTLDViSwUn
+DqhUxcJ27nt7396X93Y38ofjknPu75x7vu45513mnhD1NFQtCiFX7MuKc3IjN1yy4MOW9ZsQeJCLtFS2kUcmvYvcuUU1+6X59111F8KT3AUmBGRDZT+5vNKL
+EGmo7CNr6K9c9qvz/vPz/320A8UwuBDyUOpE32EEZE3lbQhyoN63efjNE48ijCFPrvAdQ57cH3cMtSQf+fohepBRmvSDJysjCHJ9n6z+aOfzz53mDs7XDwqV
+wsjKfVMHberJvm2kwUcZZ/kWknb6K9e17orogdsO/hnFqpmUOU/4pgICcrOPipkfanioabT5CZ7hqG86ZdiiM+z/7d3f/sGKX47axM2v6iGHdHHDvj5SV0XF
+fXn8k1eH4I1nEBYAoQqg1BVVBxGQGVUUbOebb+Anz/nvuwZdv1R31WHkyVWvfjSYXXr4DEeQqw4iT+7SLdNCL4vT1nMEST9xqnV322bF9aJNr5eq+kk71YbE
+qvrIVl2vwSX4QP8vtj+bN7ah2Cz/KQRkaxV10+51Mw72Dw/9o2DtOXV+FyBP7sqrH3Jd/ZZ8hPeT5D+GgNT46ZXW+f62a8bj5G7OT6L/U+TJqecOxYV94gc2
+Be/1v0ja/bqC/oVkFf2Ve2HL6s9PbV76BcKTmfy1/klU/sr3f7XjJxuPvm+hBAF5zqy8a9r9baH3xsIf8j9ogJKsv4/s0eEr39vb8jAeGUKxoHn/OTEhSN28
+x08NcNS3cddLZO4IwkEmpl2YShUYqP/TBW2f7dyUP6uTNgiT6NFmgVrg1vNbLyOfCSM8wwED+x6dYa1wckMy9vgOmyXqAv1kj0BV3S30kVBAD6Ha5oEZG2ae
+trhqa4AmRihANX39td4vHj/0s3c4g28J0MS4I1vjf/hfs983CMbBQwHqqXsDVI2TM1cMVUbv38IdHA5QT71yw+LN92z553abfhV4E9lLtSJ7AgvJCV2/twfi
+h5tDq59FmLDLng4E9UiB9a5Ta18Y5CiAdRPWjuyF7S//ZtgmYBbuISd1AScCC0kNpgKm75Cn9vgym1FMMANOxJ/S+2N6jckPnLenecmxp7mMWIpPIU9u/5FA
+1zv7bjxpv0awh7RQ7DnN2AvkhC5mNrk/MuXInuNcqs6ZH3RRr43qcjrnbly53pfeXpAzZ15QD8mebd17lwz99GtOg3lBmpMr7uiZ8vqk/ud51VcFqQfqghRy
+38WLe3+9ed2rvMydwdlUZrfOULdpdPvp56Z8zsncFWykMl8Z7DssDTSd5KGBUKu8pJ+84sp39x27YGAtp9PpILXKmt89evu2mqENNqu0kH4yGqSMR4N9ZB6h
+RvnsqcRq4caFZ/gQWkto7M0jVMquj69eUz14y4dcCK0hNPZaJu+fNnTRVzxhNaEmOZ6uGPXf/lQfj/h7Qk3SrSM+cd4dexf1HX3Apt4oeZEMUqXIM2Qh2U+m
+IJQ7te2rH711/PKnuFrwb6K7ZGDR4uHd++EdC0WPyu8PPHaxcNO1r9qfi+oeMqwLOEBeIy3VVMBI38wvL8kE1vL1e2s1rd+xaqrtj1cdGZq+7u0PePqhamqf
+AZ1+1V+/M/nvM5d8zNOnheht91L6mSfX/cUbSjxW8FFNiCbgLU8vhu9u/MObvHPbQ9S5E0MUdvDczKHJ/jsf5JwbC1Hn3qZklicVMeFSLxXTMv0vHBfTqTSK
+zQXgHnKxkXs2l7Zxj9rSeu4lubmRq9rtHWaFbV/A1bBYI1cwWq7nkrulnsvB5nou9K5p5Bzd1ME5pak+ctPyVSlJy10rdygpMR5HIAutkpSJLBJlTcrkWrvk
+pKIqaeTtkjK9TfG4kk1pkQXZZcsoMaMksnEpgxASbpJTy4VrJSkRuU5JJqRM7nuKkknIKRF5NSUjXKeoWo5ZCEG6qPEa8xq1AsQmuCu4JgdYN4MbpiMXnuEF
+MPsYYA0LrqG0Kq83k01FwSsmElFoBTBFQ7rRwEfIVMEzVgWDI5zJpi5sFTNiN6ixCW4PQh5ACNfNRih2oRtil7kAA+iNC55Vj1DsIjfE5rqgdpmcUTWoQC6o
+QCCoco/E/mGq4RorxCt2q+NSqE1Ss0m3phaBapNUIZvUymOJiYR5OY95uarpCMUmuCFW7QKvmu0uoXgeYFyKU94SiufJVsXdY7FYiIJMY8OjxwbrMIF1khgv
+QC5c4e2NK93prCbZvG+geONx2ZRUUUySHM6jGJZSEeJNFSyYClI2Q7mLwbg5e41Dsm42zeqk2QXJtbeKyaw0PukUysub2JZ7euoXMo811MA6Z9xQzzKP9czA
+emRcU69nnpCWU51RENIK/R9vfRRJN1IBxcOFUsP0vKPBGwvXjqhSKiFlABeKKQLA1kC1orlLxWmBldnbGchmwiJICncFO5IyfpWUkiopTirZK6pRywt+ZQMJ
+sMEDNzQyv7KJA9howfwa6cqmOjOroiAklJQ9rwwZpaqqwRE2YC5sFQVqHr6wdhRqKKurDbSuXuKG2JUuyKX5twhw4bU0XC+okqg5FSyr4Ijhl/Hq2SbVqnpd
+YgwT7Bw6A2KARfCo1ZjX+aiuL0R1uRvkIYRx6a8zm8FRBMy8XdGqyxoAavNC3WUTI7ABEePpet31SqJmiw0Do1ZJd5VM/rykLikTlkTNdBRX08aymCnGQCeW
+A2XOKscBJUyS74JQIaHYhAtskMUN1yMXrqMJxSZYYJMqnkafKOzNaRkxpS7T26co9CaktKLKduMZ0kAr/mjk9QkzPGYWPremFpoWs2dpLOSbW1MAs47TSKeI
+2E1RnZ4WZ4GgfgMVmR9QSVyzZygaNOxI3nosaIo9G+XvxIBsoVVRTjS7Ei97QUF2b4eYFFNxaTzCbTFor+lGC8691fnNBbANBdcls90EsCUEq+nedFaLgqCJ
+y+0F3RBQqqAbHOF0VnNqk68vV80LwwPgwlCTr+WyJjk2n1aZpZtPjtep+bSSy3TNeWZqKaciTi/rc0PsWy7IxZWUmu1mFzMHNHt/YsUsU9V5ZqeqbqWXreqm
+8Qs1ne2WgK2SzF467yp7Xdf/7uaK+sRigsJ5DJZX5ThKFRPbCcdi4szlLtn+0iG2YBC2CwO29DINkpHiknyrZG9vKUCJaUhOLQ/nz7Lw/WZ9vWssSG2ZZsbC
+bYZ5Mbi2iGQNHLuJ6IhPTRTQTcT2eMD2dXhFG3JhmVYdtqgDtpjDS2cjF455wWXu4oDt3PA1dyIXnu8Ft7lsA7ZVww0L9EqWU7MdajwjdyCQolCrl8womH8F
+6caUtEhcRR/TdLYjKatddgdR9Ytbi1LDDM+0Lu+iH3KJbqrj1tvRYpk+wY5r5ECxhnEMt+kUfrgbw2ImQOmr6SYzE4yLAiu1dFnleFlK8RbqcLKQV8qoTsFs
+xbLW4IrSdjGc7ZRGZ+EjdzH0Mfk1Pp1seVYM3pZvzsbOR/NZlwwrSLmSYeF2KhlWhrIlI78QLLQqbM8NbKHNtSpslQ1sdW0u9FRJi4K3U7J3yAZ+qeA3OMKq
+pDntvPgGsUvnBFxYn9rfbSta6WTheJ16ECu5TA+SZ+6UHFPYSh2XVp2ScwqfpUE6nW5haz3YXtirKdxAyT4uAPuWYA6U+iI35gHgkhfx7jcAa1OippSYLplY
+Tcnoi1KH6XIsS/npcuwJ+3TpzFGqs9dX5dQwPt0w7KMIsK8fOEZ792tosrAPHoDYp415jciFZ9EXln3VAPb5Ap9PX9GQV+iSM1IUIlIqKataFHpVKZVoSibz
+Rja/IXBGpg+nvsAvEVCqFqbAjou7Dkt3zH0WKN0fW0HdpQOasTrtS/l4phDSuAWX3/fpvIYtyw0G+S6r/GBgxSwzGPDMToOBlV6rZstfJx8RZ/3eWEHKvTcW
+bqf3xsqQf2/+HwAA//99tFdi
 `
