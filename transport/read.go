@@ -13,14 +13,14 @@ import (
 type BatchUpcall interface {
 	Upcall
 
-	// Pause is called after a read's last Frame, because the next may not have arrived, and after every 32 frames. It
+	// Pause is called after a read's last Frame, because the next may not have arrived, and after every 128 frames. It
 	// returns false if it handed reading over to another goroutine, which calls ReadOn.
 	Pause() (isReading bool)
 }
 
 // maxBatch is the most frames before a Pause. With fewer, the answers need more writes. With more,
 // the peer waits longer for the first answer, and has nothing to do meanwhile.
-const maxBatch = 32
+const maxBatch = 128
 
 // ReadOn reads until the connection closes or BatchUpcall.Pause returns false. The goroutine that takes over from Pause
 // calls it.

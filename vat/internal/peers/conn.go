@@ -50,7 +50,7 @@ func (p *peer) newConn(t transport.Conn) (*conn, error) {
 	c.reader = p.all.loop.NewReader(c.readOn)
 	c.actor = transport.NewActor(t, c, t.Limits())().(*transport.Actor)
 	c.actor.SetShare(p.session.Share())
-	c.out = newSender(c.actor.Flush, func() bool { return c.load.Load() == busy })
+	c.out = newSender(p.all.loop, c.actor.Flush, func() bool { return c.load.Load() == busy })
 	props := actor.PropsFromProducer(func() actor.Actor { return (*transportActor)(c) }, actors.Inline())
 	var err error
 	c.pid, err = p.all.spawn(p.actor.pid, "transport", props)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
 // Only messages that no caller waits for may be delayed until the next message.
@@ -33,7 +34,7 @@ func TestUrgency(t *testing.T) {
 	}
 }
 
-// TestSender queues messages, and counts the writes at once and after maxWait.
+// TestSender queues messages, and counts the writes at once and later.
 func TestSender(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
@@ -46,7 +47,7 @@ func TestSender(t *testing.T) {
 		{name: "one that can wait", messages: []urgency{canWait}, later: 1},
 		{name: "several that can wait", messages: []urgency{canWait, canWait, canWait}, later: 1},
 		{name: "urgent ones", messages: []urgency{urgent, urgent}, now: 2, later: 2},
-		{name: "one that takes another along", messages: []urgency{canWait, urgent}, now: 1, later: 2},
+		{name: "one that takes another along", messages: []urgency{canWait, urgent}, now: 1, later: 1},
 		{name: "one that others follow", messages: []urgency{leads}, now: 1, later: 1},
 		{name: "urgent ones of a busy connection", messages: []urgency{urgent}, isBusy: true, now: 1, later: 1},
 		{name: "the answers of one read", messages: []urgency{urgent, canWait, urgent}, isReader: true, now: 1, later: 1},
@@ -54,7 +55,7 @@ func TestSender(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var writes atomic.Int32
-				s := newSender(func() { writes.Add(1) }, func() bool { return tt.isBusy })
+				s := newSender(turns.New(turns.Config{}), func() { writes.Add(1) }, func() bool { return tt.isBusy })
 				if tt.isReader {
 					s.beginRead()
 				}
@@ -67,7 +68,7 @@ func TestSender(t *testing.T) {
 				}
 				synctest.Wait()
 				now := writes.Load()
-				time.Sleep(2 * maxWait)
+				time.Sleep(time.Second)
 				if got, want := []int32{now, writes.Load()}, []int32{tt.now, tt.later}; !slices.Equal(got, want) {
 					t.Errorf("writes at once and in all: %d, want %d", got, want)
 				}

@@ -23,4 +23,6 @@
 //
 //   - A [Reader] runs the methods that one read from a connection has called, and batches their results.
 //   - [Callers] batches the next calls of goroutines that got their results together.
+//
+// Each timer that fires wakes a thread, so a loop has only one. A [Delay] lets its connections share it.
 package turns
