@@ -234,13 +234,19 @@ func (x *coder) bytes(o object, i, code int) []byte {
 func (x *coder) text(o object, i int, v *string) {
 	switch {
 	case !x.writes:
-		text, ok := bytes.CutSuffix(x.bytes(o, i, byteList), zeros[:1])
-		if *v = ""; ok {
-			*v = string(text)
-		}
+		*v = string(x.textBytes(o, i))
 	case *v != "":
 		x.addNumbers(o, i, *v, len(*v)+1, byteList)
 	}
+}
+
+// textBytes reads a Text without copying it.
+func (x *coder) textBytes(o object, i int) []byte {
+	text, ok := bytes.CutSuffix(x.bytes(o, i, byteList), zeros[:1])
+	if !ok {
+		return nil
+	}
+	return text
 }
 
 // made returns *v. A coder that reads allocates it first.
