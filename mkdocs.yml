@@ -91,6 +91,7 @@ nav:
       - Source: https://github.com/vatwork/vatwork
       - contributing/internals.md
       - contributing/limits.md
+      - contributing/costs.md
       - contributing/wire.md
       - contributing/protocol-actors.md
       - contributing/handoff-messages.md
