@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -156,11 +157,12 @@ func TestGoroutineIsRefusedAfterActorsStop(t *testing.T) {
 }
 
 // TestGoroutineSendsToOwnName has a Shutdown method wait for a goroutine, which sends on a reconnecting reference to a name of
-// its own node. The message runs if the name still has a host. Otherwise it is refused, and doesn't hold up the stop.
+// its own node. The message runs if the name has a host, or gets one. It is refused if the name still leads to a stopped actor.
 func TestGoroutineSendsToOwnName(t *testing.T) {
-	for _, host := range []string{"stopped actor", "stopped member", "plain object", "successor"} {
+	successors := map[string]time.Duration{"successor": 1500 * time.Millisecond, "late successor": 2500 * time.Millisecond} // The message is sent in between.
+	for _, host := range []string{"stopped actor", "stopped member", "plain object", "successor", "late successor"} {
 		for _, hasShards := range []bool{false, true} {
-			if host == "successor" && hasShards || host == "stopped member" && !hasShards {
+			if isStopped := strings.HasPrefix(host, "stopped"); host != "plain object" && isStopped != hasShards {
 				continue // Only a node with shards keeps its names while its actors stop.
 			}
 			for _, isFresh := range []bool{false, true} {
@@ -181,8 +183,8 @@ func TestGoroutineSendsToOwnName(t *testing.T) {
 						} else {
 							s.must(vatwork.Publish(ctx, one, "sink", sink))
 						}
-						if host == "successor" {
-							time.AfterFunc(1500*time.Millisecond, func() { s.must(vatwork.Publish(ctx, two, "sink", s.spawnSink(two, count))) })
+						if after, ok := successors[host]; ok {
+							time.AfterFunc(after, func() { s.must(vatwork.Publish(ctx, two, "sink", s.spawnSink(two, count))) })
 						}
 						to, isLate, sent := vatwork.Find[ticker.Subscriber](one, "sink"), make(chan struct{}), make(chan error)
 						go func() {
@@ -198,8 +200,8 @@ func TestGoroutineSendsToOwnName(t *testing.T) {
 							close(isLate)
 							return <-sent
 						})
-						s.closeWithin(3*time.Second, one)
-						err, hasHost := <-done, host == "plain object" || host == "successor"
+						s.closeWithin(3*time.Second+successors[host], one)
+						err, hasHost := <-done, !strings.HasPrefix(host, "stopped")
 						if hasRun.Load() != hasHost || errors.Is(err, vat.ErrClosed) == hasHost {
 							s.Errorf("the message returned %v, and has run = %v", err, hasRun.Load())
 						}

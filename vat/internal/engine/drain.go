@@ -215,11 +215,11 @@ func (d *drain) refusesParcel(c *Call) bool {
 		c.e.makerOf(c.ctx).class() != stop.Background || d.isInShutdown() {
 		return false
 	}
-	h, hasHost := receiverOf(c), true
+	h := receiverOf(c)
 	if h == nil {
-		h, hasHost = d.awaitOwnName(c)
+		h = d.awaitOwnName(c)
 	}
-	return !hasHost || stoppedBy(h) != nil
+	return stoppedBy(h) != nil
 }
 
 // SetOwnNames sets the names that the stopping vat publishes itself, or was the last to publish. The caller must not change them.
@@ -236,11 +236,11 @@ type NamedRelay interface {
 
 // awaitOwnName is receiverOf for a message on a reconnecting reference to one of the vat's own names. A new reference isn't
 // connected yet, and an old one disconnects when its actor stops. So only the lookup tells whether the message could run, and
-// the sender has to wait for it to get an error. It reports false if there is no host: the next one is probably this node's next run.
-func (d *drain) awaitOwnName(c *Call) (h *actors.Host, hasHost bool) {
+// the sender has to wait for it to get an error. If the name has no host, the message waits for one: a successor may be about to publish it.
+func (d *drain) awaitOwnName(c *Call) (h *actors.Host) {
 	names := d.ownNames.Load()
 	if names == nil {
-		return nil, true
+		return nil
 	}
 	var relay NamedRelay
 	c.e.Loop.Run(func() {
@@ -249,7 +249,7 @@ func (d *drain) awaitOwnName(c *Call) (h *actors.Host, hasHost bool) {
 		}
 	})
 	if relay == nil || !(*names)[relay.FoundBy()] {
-		return nil, true
+		return nil
 	}
 	var cancel <-chan struct{}
 	if !IsForgotten(c.ctx) {
@@ -257,7 +257,7 @@ func (d *drain) awaitOwnName(c *Call) (h *actors.Host, hasHost bool) {
 	}
 	to := relay.AwaitHost(cancel)
 	if to == nil {
-		return nil, false
+		return nil
 	}
 	c.e.Loop.Run(func() {
 		defer to.Release()
@@ -265,7 +265,7 @@ func (d *drain) awaitOwnName(c *Call) (h *actors.Host, hasHost bool) {
 			h = b.host()
 		}
 	})
-	return h, true
+	return h
 }
 
 // OutlivesName reports whether c leads to an object of this vat that serves calls, and that a stop needn't release: an actor,
