@@ -113,9 +113,15 @@ func TestTimersDontKeepEachOtherGoing(t *testing.T) {
 					flushed = make(chan struct{})
 				})
 			}
-			next := flushed
+			next, began := flushed, time.Now()
 			vat.Go(ctx)
-			<-next
+			select {
+			case <-next:
+			case <-ctx.Done(): // Goroutines may call again while actors stop, but the stop doesn't wait for those calls.
+				if waited := time.Since(began); waited > 10*time.Millisecond {
+					s.Errorf("a call was canceled after it had waited for %v", waited)
+				}
+			}
 			return nil
 		}))
 		for range 3 {
