@@ -53,7 +53,8 @@
 // A saved reference is a persistent capability: a URI that you can put in a database, an email or a configuration file.
 //
 // Besides links to durable objects, a store from [Open] can keep objects of its own, which have no key and last as long as
-// their URIs. Only those need [KindOf] and [SetRecipe]. The host builds such an object from its recipe when it is called:
+// their URIs. Only those need [KindOf] and [SetRecipe]. [PlainKind.Save] stores a recipe, from which the host builds the
+// object when it is called:
 //
 //	rooms := saved.KindOf("room", chat.RoomMethods, openRoom)
 //	store, err := saved.Open(ctx, node, saved.Options{}, rooms)
