@@ -120,7 +120,8 @@ func TestCutOffObjectHasTimeForShutdown(t *testing.T) {
 }
 
 // TestGoroutineIsRefusedAfterActorsStop keeps sending to an actor of the stopping node, while that gives up its shards or
-// runs another actor's Shutdown. Each message must either be refused or run.
+// runs another actor's Shutdown. Each message must either be refused or run. It sends none between the start of the stop and the
+// end of the actor: a message that is accepted just as its receiver ends is a listed exception.
 func TestGoroutineIsRefusedAfterActorsStop(t *testing.T) {
 	for _, step := range []string{"shards", "Shutdown"} {
 		t.Run(step, func(t *testing.T) {
@@ -129,7 +130,15 @@ func TestGoroutineIsRefusedAfterActorsStop(t *testing.T) {
 				s.serveJobs(one, true, job{})
 				s.serveJobs(s.Start("two"), true, job{})
 				var pending atomic.Int32
-				sink := s.spawnSink(one, func(context.Context) error { pending.Add(-1); return nil })
+				var life context.Context // of the sink
+				sink := s.spawnSink(one, func(ctx context.Context) error {
+					life = vat.ActorOf(ctx).Context()
+					pending.Add(-1)
+					return nil
+				})
+				pending.Add(1)
+				s.must(sink.Update(ctx, 0))
+				hasEnded := life.Done()
 				s.must(vatwork.Publish(ctx, one, "sink", sink))
 				target := func() ticker.Subscriber { return vatwork.Find[ticker.Subscriber](one, "sink") }
 				if step == "Shutdown" {
@@ -140,6 +149,7 @@ func TestGoroutineIsRefusedAfterActorsStop(t *testing.T) {
 				}
 				time.Sleep(5 * time.Second)
 				end := s.steadily(1, func(ctx context.Context, _ int) error {
+					<-hasEnded
 					time.Sleep(1013 * time.Microsecond)
 					if target().Update(vat.OneWay(ctx), 0) == nil {
 						pending.Add(1)
