@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 )
@@ -100,6 +101,7 @@ func TestAdvanceAfterKill(t *testing.T) {
 
 // TestAdvanceRealTime has an object use time.Now. It always wants to be woken in what is now the past.
 func TestAdvanceRealTime(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
 		node := nodes.Start("host")
 		daily := report(t, node, saved.ServeOptions{Shared: nodes.Database(node)}, reporter{now: func(context.Context) time.Time { return time.Now() }})

@@ -19,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
@@ -194,6 +195,7 @@ func listAll(ctx context.Context, c *Collection[note], q Query) (all []note, _ e
 // TestCollectionAgainstModel changes a collection at random, and compares queries with a map. In messages and keyed calls, the
 // latest changes are not on disk yet. Another collection and another object have values with the same keys.
 func TestCollectionAgainstModel(t *testing.T) {
+	longtests.Slow(t)
 	for _, store := range []string{"file", "shared", "own"} {
 		atShelf(t, store, func(s *shelf) {
 			r, model := rand.New(rand.NewPCG(1, 2)), map[note]bool{}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/internal/home"
 )
@@ -46,6 +47,7 @@ func wantDiverged(t *testing.T, feed iter.Seq2[Event, error]) {
 // TestCursorAfterRestore restores a store that then gets fewer, as many, and more events than it has lost. Cursors from
 // after the backup fail each time, and one from before it gets the new events.
 func TestCursorAfterRestore(t *testing.T) {
+	longtests.Slow(t)
 	for name, backUp := range map[string]func(t *testing.T, from, to string){
 		"file": func(t *testing.T, from, to string) {
 			data, err := os.ReadFile(from)

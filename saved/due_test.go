@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
@@ -16,6 +17,7 @@ import (
 
 // TestDue lets a message and a reminder fail across a restart and a crash, until they give up after an hour.
 func TestDue(t *testing.T) {
+	longtests.Slow(t)
 	for _, how := range []string{"message", "reminder"} {
 		atShelf(t, "shared", func(s *shelf) {
 			s.as("keyed call", func(ctx context.Context) error {
@@ -94,6 +96,7 @@ func TestDueOfRepeatedReminder(t *testing.T) {
 // TestRescheduledReminder moves a daily job while it is failing or running. The job sets its next time from Due, which must
 // not undo that.
 func TestRescheduledReminder(t *testing.T) {
+	longtests.Slow(t)
 	const h, day = time.Hour, 24 * time.Hour
 	for name, c := range map[string]struct {
 		isRunning bool
@@ -147,6 +150,7 @@ func TestRescheduledReminder(t *testing.T) {
 // TestReminderOverridesOtherMethod has a job queue with one reminder. Its run doesn't use Due, so the time that it sets
 // replaces the one that another method has set meanwhile.
 func TestReminderOverridesOtherMethod(t *testing.T) {
+	longtests.Slow(t)
 	for name, to := range map[string]time.Duration{"postponed": 24 * time.Hour, "canceled": 0} {
 		t.Run(name, func(t *testing.T) {
 			atShelf(t, "file", func(s *shelf) {

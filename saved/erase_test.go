@@ -14,6 +14,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -68,6 +69,7 @@ func (s *stage) entries() (all string) {
 
 // TestKeysOfEmptyObjects lists objects that never set a recipe while they have entries or reminders, and no longer.
 func TestKeysOfEmptyObjects(t *testing.T) {
+	longtests.Slow(t)
 	onStage(t, ServeOptions{}, 0, func(s *stage) {
 		s.scripts["ring"] = func(context.Context) error { return nil }
 		write := func(key string, change Change) {

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -161,6 +162,7 @@ func awaitEvents(t *testing.T, db Database, most int) {
 
 // TestOldEvents removes events by number and by age. A follower that has not read them is told, and can go on.
 func TestOldEvents(t *testing.T) {
+	longtests.Slow(t)
 	for name, tt := range map[string]struct {
 		ServeOptions
 		kept []string

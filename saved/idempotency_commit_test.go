@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/bank/bankapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -17,6 +18,7 @@ import (
 // TestKeysKeepGroupCommit compares calls with and without idempotency keys in virtual time, which counts round trips. It
 // uses enough keys to outgrow the shard's filter, and then repeats them all, before and after a restart.
 func TestKeysKeepGroupCommit(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		sim.Deploy("host", func(ctx context.Context, node *vatwork.Node) error {
 			open := func(_ context.Context, b bankapi.Balance) (bankapi.AccountServer, error) { return &till{b}, nil }

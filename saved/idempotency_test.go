@@ -15,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/transport"
@@ -322,6 +323,7 @@ func TestIdempotencyNewFields(t *testing.T) {
 
 // TestIdempotencyBounds fills a slot with keys. New ones are refused, and old ones work until they expire.
 func TestIdempotencyBounds(t *testing.T) {
+	longtests.Slow(t)
 	onStage(t, ServeOptions{IdempotencyAge: time.Hour, IdempotencyCount: 2}, 0, func(s *stage) {
 		s.wantSay("one", "hello", 1)
 		s.wantSay("two", "hello", 2)

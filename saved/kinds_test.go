@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/postgres"
 )
@@ -15,6 +16,7 @@ import (
 // TestFewerKinds adds a node that serves only one of the two kinds. It stands by, and takes over when the other node
 // stops. A node with a third kind in place of one of them is refused.
 func TestFewerKinds(t *testing.T) {
+	longtests.Slow(t)
 	runSim(t, 1, func(t *testing.T, s *sim) {
 		defer s.end()
 		s.join()
@@ -55,6 +57,7 @@ func TestFewerKinds(t *testing.T) {
 
 // TestLookupWhileMoving looks objects up while nodes join and stop.
 func TestLookupWhileMoving(t *testing.T) {
+	longtests.Slow(t)
 	runSim(t, 1, func(t *testing.T, s *sim) {
 		defer s.end()
 		s.join()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -23,6 +24,7 @@ func (x *simRoom) ring(ctx context.Context, next string) (uint32, error) {
 // TestLeaveDuringCircle stops one of two nodes while rooms call each other in a circle. The last call of a circle needs a room that runs the first one,
 // and so cannot move yet. No call fails, and the node stops soon.
 func TestLeaveDuringCircle(t *testing.T) {
+	longtests.Slow(t)
 	name := func(i int) string { return fmt.Sprintf("ring other%d/ring key%d/hello", i, i) }
 	runSim(t, 1, func(t *testing.T, s *sim) {
 		for range 2 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -27,6 +28,7 @@ func lastShard(n int) (all []string) {
 // TestBusyShardMoves keeps a shard busy with methods that always overlap, and adds a node. The shard moves unless a method hangs
 // without vat.GoUntilShutdown. No step is cut off, and the shard's calls and other messages wait for a bounded time.
 func TestBusyShardMoves(t *testing.T) {
+	longtests.Slow(t)
 	const second = time.Second
 	objects := lastShard(60)
 	for name, c := range map[string]struct {

@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
@@ -210,6 +211,7 @@ func (s *filedStore) restore(file *bytes.Reader) {
 
 // TestMessagesAndRestores restores the stores of a sender and a receiver, together and alone.
 func TestMessagesAndRestores(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		var isOpen atomic.Bool
 		p := newPost(t, sim, scripts{"add": func(ctx context.Context, w *wallet) error {

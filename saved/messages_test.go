@@ -15,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/bank/bankapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
@@ -214,6 +215,7 @@ func TestSendContext(t *testing.T) {
 // TestFailingMessage has a method fail after its write, in the middle of a batch. The write is dropped, only later messages
 // of that pair wait, and each takes effect once after the repair.
 func TestFailingMessage(t *testing.T) {
+	longtests.Slow(t)
 	for name, fail := range (scripts{
 		"error":            func(context.Context, *wallet) error { return errors.New("no") },
 		"panic":            func(context.Context, *wallet) error { panic("no") },
@@ -299,6 +301,7 @@ func TestMessageWithTailCall(t *testing.T) {
 // TestHangingMessages blocks more receivers than a node starts deliveries together. Other messages still arrive, and the
 // sender's node stops without waiting.
 func TestHangingMessages(t *testing.T) {
+	longtests.Slow(t)
 	atPost(t, func(p *post) {
 		p.deploy("solo", "filed")
 		p.scripts["hang"] = func(ctx context.Context, _ *wallet) error {
@@ -325,6 +328,7 @@ func TestHangingMessages(t *testing.T) {
 
 // TestFanOut sends to 1,000 objects on two nodes in one write, with an idempotency key, twice.
 func TestFanOut(t *testing.T) {
+	longtests.Slow(t)
 	atPost(t, func(p *post) {
 		p.deploy("two", "shared")
 		p.scripts["fan"] = func(ctx context.Context, w *wallet) error {
@@ -349,6 +353,7 @@ func TestFanOut(t *testing.T) {
 // TestFullOutboxes fills the outboxes of two objects with requests for each other. Further writes to that receiver fail, but
 // others don't, and neither do the replies. The backlog shares commits.
 func TestFullOutboxes(t *testing.T) {
+	longtests.Slow(t)
 	atPost(t, func(p *post) {
 		var isOpen atomic.Bool
 		p.scripts["add"] = addCent
@@ -380,6 +385,7 @@ func TestFullOutboxes(t *testing.T) {
 // TestBacklogAfterOutage stops a slow receiver for a week, while more messages pile up than its mailbox holds. Their senders
 // are not called again, and their node crashes. Afterwards, calls get through while the backlog drains.
 func TestBacklogAfterOutage(t *testing.T) {
+	longtests.Slow(t)
 	atPost(t, func(p *post) {
 		p.deploy("solo", "filed")
 		p.sim.Kill(p.sim.Node("solo"))

@@ -43,6 +43,7 @@ func (p *post) fanOut(from, prefix, script string, n int) error {
 
 // TestStuckMessagesKeepInboxSmall alternates stuck and healthy messages in one channel.
 func TestStuckMessagesKeepInboxSmall(t *testing.T) {
+	longtests.Slow(t)
 	const rounds = 300
 	a, b := "filed/a", "filed/b"
 	for name, next := range map[string]func(round int) (stuck, healthy [2]string){
@@ -114,6 +115,7 @@ func TestFailureInterruptsOthersOnce(t *testing.T) {
 
 // TestFullShardRefusesOnlyItsCause fills a shard's outbox with one sender's messages.
 func TestFullShardRefusesOnlyItsCause(t *testing.T) {
+	longtests.Slow(t)
 	atPost(t, func(p *post) {
 		for i := range MaxShardOutbox / MaxOutbox {
 			p.check(p.tell("shared/a", fmt.Sprint("nobody/", i), "", MaxOutbox))
@@ -139,6 +141,7 @@ func (d dispatcher) Wake(ctx context.Context) error { return d.wake(ctx) }
 // TestRoomEndsPauses fills an outbox for hours. A message and a reminder that need room go on as soon as there is some, and the
 // message's method doesn't run in vain meanwhile.
 func TestRoomEndsPauses(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		var runs, items atomic.Int64
 		var woken atomic.Bool
@@ -177,6 +180,7 @@ func TestRoomEndsPauses(t *testing.T) {
 
 // TestNewHostEndsPauses restarts only the receiver's node, after a message has failed for hours.
 func TestNewHostEndsPauses(t *testing.T) {
+	longtests.Slow(t)
 	atPost(t, func(p *post) {
 		var isRepaired atomic.Bool
 		p.scripts["buggy"] = func(ctx context.Context, w *wallet) error {
@@ -246,6 +250,7 @@ func (p *post) deployRefusing(name string) {
 // TestFailedWriteSparesOtherMessages fails writes in a shard, one of which is on disk all the same. A running message of that shard
 // isn't canceled, and a failing one keeps its pause.
 func TestFailedWriteSparesOtherMessages(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		var runs atomic.Int64
 		p := newPost(t, sim, scripts{"fail": fail, "add": addCent, "refused": addCent, "unanswered": addCent})
@@ -287,6 +292,7 @@ func limitMemory(t *testing.T, bytes int) {
 // TestBacklogBeyondMemory has more messages wait than fit into memory, through a restart. They are counted, can be dropped, and
 // don't hold up others. In the end, each pair's messages arrive in order.
 func TestBacklogBeyondMemory(t *testing.T) {
+	longtests.Slow(t)
 	limitMemory(t, 64<<10)
 	senders, receivers := longtests.Pick(8, 40), 30
 	atPost(t, func(p *post) {
@@ -331,6 +337,7 @@ func TestBacklogBeyondMemory(t *testing.T) {
 
 // TestEvictedMessagesTakeTurns has failing messages fill the memory. Healthy ones that were evicted with them still arrive.
 func TestEvictedMessagesTakeTurns(t *testing.T) {
+	longtests.Slow(t)
 	limitMemory(t, 32<<10)
 	atPost(t, func(p *post) {
 		p.scripts["fail"], p.scripts["add"] = fail, addCent
@@ -359,6 +366,7 @@ func (l *lockedText) Write(p []byte) (int, error) {
 
 // TestFailuresAreCountedInLog has many messages fail and panic. The log has both causes, with counts.
 func TestFailuresAreCountedInLog(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		var log lockedText
 		p := newPost(t, sim, scripts{"fail": fail, "panic": func(context.Context, *wallet) error { panic("a bug") }})
@@ -379,6 +387,7 @@ func TestFailuresAreCountedInLog(t *testing.T) {
 // TestEvictionRightAfterOutageBegins evicts the only message that has found its receiver's shard unreachable. The node still
 // notices when the shard is back.
 func TestEvictionRightAfterOutageBegins(t *testing.T) {
+	longtests.Slow(t)
 	limitMemory(t, 1)
 	atPost(t, func(p *post) {
 		s := p.newStore("filed")

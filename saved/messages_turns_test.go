@@ -12,6 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
@@ -67,6 +68,7 @@ func hangUntil(over context.Context, runs *atomic.Int64) func(context.Context, *
 
 // TestBackgroundLeavesRoomForCalls lets reminders, and messages from three nodes, hang at more objects than may be active.
 func TestBackgroundLeavesRoomForCalls(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		over, end := context.WithCancel(t.Context())
 		defer end()
@@ -100,6 +102,7 @@ func TestBackgroundLeavesRoomForCalls(t *testing.T) {
 
 // TestNestedCallsLeaveRoom has more slow messages or reminders than may run, and each waits for another object. Calls still get in.
 func TestNestedCallsLeaveRoom(t *testing.T) {
+	longtests.Slow(t)
 	for _, work := range []string{"messages", "reminders"} {
 		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 			over, end := context.WithCancel(t.Context())
@@ -129,6 +132,7 @@ func TestNestedCallsLeaveRoom(t *testing.T) {
 
 // TestOneSenderUsesIdleRoom sends 600 messages of 10 seconds, which need two rounds with a MaxActive of 1,000.
 func TestOneSenderUsesIdleRoom(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		slow := func(ctx context.Context, _ *wallet) error { clock.Sleep(ctx, 10*time.Second); return nil }
 		p := newPost(t, sim, scripts{"slow": slow})
@@ -181,6 +185,7 @@ func TestOneObjectTakesOnePlace(t *testing.T) {
 
 // TestBacklogsYieldOnFullNode fills a node with objects that each have a minute of messages or reminders.
 func TestBacklogsYieldOnFullNode(t *testing.T) {
+	longtests.Slow(t)
 	for _, work := range []string{"messages", "reminders"} {
 		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 			var runs atomic.Int64
@@ -250,6 +255,7 @@ func TestFailureAfterGo(t *testing.T) {
 // TestExpiredToken has a backlog wait for longer than the token that a hook has given its messages. The sender's node doesn't serve
 // the receiver's kind.
 func TestExpiredToken(t *testing.T) {
+	longtests.Slow(t)
 	withTokens := func(c *vatwork.Config) {
 		c.CallHooks = append(c.CallHooks, keyHook, func(ctx context.Context, call vat.ClientCall) (context.Context, func(error)) {
 			if call.Method.String() != walletapi.WalletMethods(nil, nil)[4].Method.String() {

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	chatgo "github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 )
@@ -99,6 +100,7 @@ func TestMistakesFailTheWrite(t *testing.T) {
 
 // TestMigrateRefusesDurableObjects calls Migrate wherever a kind's durable objects may be.
 func TestMigrateRefusesDurableObjects(t *testing.T) {
+	longtests.Slow(t)
 	newJobs := func() *saved.PlainKind[jobapi.Status] {
 		return saved.KindOf("job", jobapi.JobMethods, func(_ context.Context, s jobapi.Status) (jobapi.JobServer, error) {
 			return scriptedJob{s, func(ctx context.Context) error { return saved.SetRecipe(ctx, jobapi.Status{Cents: 5}) }}, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -115,6 +116,7 @@ func (v *venue) stored(key string) (said string) {
 // TestOutsidersKeyKeepsWrites lets a method write, and then do each thing for which a member's key drops the write. A
 // guest's call has the same result and effect with a key as without. Its retry doesn't run the method, and needn't be repeated.
 func TestOutsidersKeyKeepsWrites(t *testing.T) {
+	longtests.Slow(t)
 	later := func(ctx context.Context) time.Time { return Now(ctx).Add(time.Hour) }
 	scripts := map[string]struct {
 		hasOutcome bool
@@ -316,6 +318,7 @@ func TestOutsidersKeyTravelsQualified(t *testing.T) {
 // TestOutsidersReadsAreBounded lets guests make calls with keys that write nothing. Those beyond the object's bytes, or
 // beyond half of the shard's keys, run again when they are repeated. A restart gives no more room, but time does.
 func TestOutsidersReadsAreBounded(t *testing.T) {
+	longtests.Slow(t)
 	const age = 30 * time.Second
 	for name, tt := range map[string]struct {
 		count       int64

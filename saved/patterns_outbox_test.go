@@ -13,6 +13,7 @@ import (
 	_ "github.com/lib/pq"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/internal/testutil/userapi"
 	"github.com/vatwork/vatwork/nodetest"
@@ -65,6 +66,7 @@ func (a *account) Add(ctx context.Context, cents int64) error {
 // TestSQLOutbox applies each committed row once, although a relay fails between its call and its DELETE, the node crashes, and
 // several relays run at once.
 func TestSQLOutbox(t *testing.T) {
+	longtests.Slow(t)
 	ctx, server := t.Context(), pg.New(t)
 	defer server.Remove()
 	must := func(err error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/userapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
@@ -96,6 +97,7 @@ func (l *jobLog) work(ctx context.Context, job string) error {
 // TestJobsPerTenant runs three of a busy tenant's jobs at a time, and doesn't delay another tenant. Failures and crashes
 // neither leak a place nor free one twice.
 func TestJobsPerTenant(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		log := &jobLog{begun: map[string]bool{}, finished: map[string]bool{}, running: map[string]int{}, peak: map[string]int{}}
 		openTenant := func(_ context.Context, s userapi.TenantState) (userapi.TenantServer, error) { return &tenant{s}, nil }

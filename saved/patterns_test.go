@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/userapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
@@ -187,6 +188,7 @@ func TestUniqueValue(t *testing.T) {
 
 // TestLaterClaimWins lets users correct their address while messages to a crashed node wait, and so arrive in any order.
 func TestLaterClaimWins(t *testing.T) {
+	longtests.Slow(t)
 	atSite(t, []string{"a", "b", "c"}, nil, func(s site) {
 		const count = 40
 		time.Sleep(10 * time.Second)

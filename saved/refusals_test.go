@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -58,6 +59,7 @@ func firstError[T any](all iter.Seq2[T, error]) error {
 
 // TestRefusalsHaveCodes passes on input that a program's users can send.
 func TestRefusalsHaveCodes(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		var changes []saved.Change
 		node, byLine := serveWritingRooms(t, sim, &changes)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
@@ -121,6 +122,7 @@ func (s removalSite) wantEntries(key string, want int) {
 
 // TestInterruptedRemoval never opens the removed object again. Its entries are deleted all the same, and no others.
 func TestInterruptedRemoval(t *testing.T) {
+	longtests.Slow(t)
 	removeKind := func(isServed func(string) bool) func(removalSite) {
 		return func(s removalSite) {
 			s.check(s.sim.Node("host").Close())
@@ -180,6 +182,7 @@ func TestCreateDuringRemoval(t *testing.T) {
 
 // TestScanForMarks restarts a node with a large shard. It scans that at most once a day, and finishes its own removals sooner.
 func TestScanForMarks(t *testing.T) {
+	longtests.Slow(t)
 	atRemovalSite(t, func(s removalSite) {
 		var neighbors []Entry
 		for i := range 2 * storage.PageSize {

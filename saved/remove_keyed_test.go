@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved/internal/home"
 )
 
@@ -29,6 +30,7 @@ func (d *weakDatabase) Set(ctx context.Context, entries ...Entry) error {
 // TestRemoveMany removes a room with more entries than one write can have. If this fails in the middle, the room is still new for the next call,
 // whether its host goes on or starts again.
 func TestRemoveMany(t *testing.T) {
+	longtests.Slow(t)
 	for name, test := range map[string]struct {
 		writes    int // that succeed
 		isStopped bool

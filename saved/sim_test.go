@@ -22,6 +22,7 @@ import (
 	simulator "github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/internal/sim/simnet"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/saved/internal/sqldb"
@@ -43,6 +44,7 @@ var (
 // Unlike the campaign in tests/campaign, it runs the code of package postgres, and compares each result with the disk at
 // once. Its nodes are bare vats, because TestRulesMatter needs many short runs.
 func TestSim(t *testing.T) {
+	longtests.Slow(t)
 	for seed := *firstSeed; seed < *firstSeed+uint64(*runs); seed++ {
 		if !t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runSim(t, seed, func(_ *testing.T, s *sim) { s.run() }) }) {
 			t.Fatalf("-first %d -runs 1 repeats it, more or less: the order of goroutines varies", seed)
@@ -62,6 +64,7 @@ func TestCutOff(t *testing.T) {
 
 // TestStopWithoutDatabase is like TestCutOff, for a service that then closes. Its vat runs on, and with it the connection to the callers.
 func TestStopWithoutDatabase(t *testing.T) {
+	longtests.Slow(t)
 	testHang(t, func(s *sim, n *simNode) {
 		n.link.Hang(time.Minute)
 		s.ending.Go(func() {

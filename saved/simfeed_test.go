@@ -15,6 +15,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 )
 
@@ -96,6 +97,7 @@ func (oldHost) Events(context.Context, string, string, []storeapi.Position) ([]s
 
 // TestFollowDuringUpdate has followers wait for a node without feeds, until a new node has taken its place.
 func TestFollowDuringUpdate(t *testing.T) {
+	longtests.Slow(t)
 	runSim(t, 1, func(t *testing.T, s *sim) {
 		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return oldHost{h} }
 		s.join()

@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 var takeovers = flag.Int("takeovers", 8, "nodes that TestTakeover kills")
 
 // TestTakeover kills one of four nodes at a random time. 9 of 10 of its objects answer within two seconds of fake time, and all within three.
 func TestTakeover(t *testing.T) {
+	longtests.Slow(t)
 	var mu sync.Mutex
 	var all []time.Duration // until objects of the killed nodes answer
 	for seed := range uint64(*takeovers) {

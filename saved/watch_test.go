@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -73,6 +74,7 @@ func greet(t *testing.T, node *vatwork.Node, key, text string) {
 
 // TestWatchAcrossDeactivation runs the manual's example. The worker stops while the job is active, and while it is not.
 func TestWatchAcrossDeactivation(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
 		node, lost := nodes.Start("host"), make(chan error, 2)
 		serveGreeters(t, node, saved.ServeOptions{}, func(context.Context) (greeting.GreeterServer, error) {
@@ -173,6 +175,7 @@ func TestStopAndRestartAcceptSelf(t *testing.T) {
 // TestCallbacksDontKeepActive runs timers that never return by themselves. Their object is deactivated when it is idle,
 // and when its place is needed.
 func TestCallbacksDontKeepActive(t *testing.T) {
+	longtests.Slow(t)
 	for _, callsGo := range []bool{false, true} {
 		nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
 			node, ended := nodes.Start("host"), make(chan string, 2)

@@ -91,6 +91,7 @@ func (n *actorGraph) send(ctx context.Context, from int, to *vertex, hops uint32
 // TestRandomGraphs floods random graphs of actors with tiny mailboxes. All finish without a dead letter, and long before
 // the stall rule could help. Without a cycle, no node ever has more messages for an actor than its mailbox holds.
 func TestRandomGraphs(t *testing.T) {
+	longtests.Slow(t)
 	for seed := range uint64(longtests.Pick(30, 1000)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inHall(t, func(h *hall) {

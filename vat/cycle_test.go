@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -161,6 +162,7 @@ func TestCycleThroughCallOfDo(t *testing.T) {
 
 // A cycle's extra room is not for others. Otherwise a program that feeds the coordinator would never be held back.
 func TestCycleStillHoldsOthersBack(t *testing.T) {
+	longtests.Slow(t)
 	for _, at := range []string{"one", "two"} {
 		inHall(t, func(h *hall) {
 			var toCoordinator, toWorker ticker.Subscriber
@@ -358,6 +360,7 @@ func TestCycleOfStreams(t *testing.T) {
 
 // The stall rule ends a cycle that can't be seen. It spares senders whose receiver is only slow, however many there are.
 func TestStallRule(t *testing.T) {
+	longtests.Slow(t)
 	for _, at := range []string{"one", "two"} {
 		t.Run("unrelated context at "+at, func(t *testing.T) {
 			inHall(t, func(h *hall) {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
@@ -105,6 +106,7 @@ func TestKeptField(t *testing.T) {
 // TestKeptFieldMeanwhile releases results before they arrive, while another goroutine calls a capability from them, and releases it
 // as soon as the call is made.
 func TestKeptFieldMeanwhile(t *testing.T) {
+	longtests.Slow(t)
 	capnpbugs.SkipIfOff(t)
 	inWorld(t, func(w *world) {
 		bob := w.at("alice").connected("bob")

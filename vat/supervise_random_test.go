@@ -203,6 +203,7 @@ func (tr *troupe) act(rnd *rand.Rand, m *model, a *modelActor) string {
 // TestRandomTreesUnderFire makes many things go wrong at once. Every call is answered, every instance is shut down once, and
 // nothing is left.
 func TestRandomTreesUnderFire(t *testing.T) {
+	longtests.Slow(t)
 	scripts := []string{"", "", "", "panic", "exit", "go panic", "go wait", "second", "second panic", "hang", "go hang", "stop", "stop panic"}
 	forTrees(t, func(tr *troupe, rnd *rand.Rand, r role) {
 		r.policy.Restarts = 100

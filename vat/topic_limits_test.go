@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -74,6 +75,7 @@ func offerFeed(tr *troupe, to string, chunks *vat.Topic[[]byte]) files.File {
 
 // More stream items are due at once than the peer takes calls, or bytes.
 func TestTopicStreamsToManySubscribersOfOnePeer(t *testing.T) {
+	longtests.Slow(t)
 	const subscribers, values = 200, 20
 	inWorld(t, func(w *world) {
 		limits := withLimits(vat.Limits{Calls: 256, CallBytes: 1 << 19})

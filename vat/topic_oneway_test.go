@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -181,6 +182,7 @@ func TestOneWayTopicSetsSlowSubscribersAside(t *testing.T) {
 
 // By default, only a subscriber that takes nothing is dropped after a burst.
 func TestOneWayTopicBurst(t *testing.T) {
+	longtests.Slow(t)
 	inMarketsAt(t, []string{"alice", "bob"}, func(m *market) {
 		never := make(chan struct{})
 		defer close(never)

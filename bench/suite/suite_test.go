@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -27,6 +28,9 @@ func TestMain(m *testing.M) {
 func TestBenches(t *testing.T) {
 	for _, b := range Benches {
 		t.Run(b.Name, func(t *testing.T) {
+			if testing.Short() && !slices.Contains([]string{"overload", "scenario", "shortened", "narrowed", "local"}, b.Name) {
+				t.Skip("slow bench: it runs without -short")
+			}
 			var progress bytes.Buffer
 			rows, err := b.Run(t.Context(), Config{Rounds: 1, For: time.Millisecond, Many: 2_000, Progress: &progress})
 			if err != nil {

@@ -3,10 +3,13 @@ package main
 import (
 	"path/filepath"
 	"testing"
+
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // TestCycles generates structs that lead back to themselves. The program compiles only if each field has the type that it expects.
 func TestCycles(t *testing.T) {
+	longtests.Slow(t)
 	dir := newModule(t, map[string]string{
 		"api/cycles.capnp": `@0xb329c2347609f1e3;
 struct Box(T) { v @0 :T; }

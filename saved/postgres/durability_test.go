@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 )
@@ -92,6 +93,7 @@ func wantLost(t *testing.T, h saved.Held) {
 // TestDatabaseGoesBack takes acknowledged writes away from running holders. No renewal is lost with them, and none
 // happens before their next statements. They must not continue from memory.
 func TestDatabaseGoesBack(t *testing.T) {
+	longtests.Slow(t)
 	for schema, only := range map[string][]string{"restored": {"-n", "restored"}, "restored_entries": {"-t", "restored_entries.vatwork_entries"}} {
 		t.Run(schema, func(t *testing.T) {
 			pool, dump := inSchema(t, schema, ""), filepath.Join(running.Folder, "dump")

@@ -10,11 +10,13 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved/archive"
 )
 
 // TestByteaEscape uses pgx in its mode for poolers, which receives bytea as text, on a server that escapes it.
 func TestByteaEscape(t *testing.T) {
+	longtests.Slow(t)
 	_, address := connect(t)
 	pool, err := sql.Open("pgx", address+" default_query_exec_mode=exec bytea_output=escape")
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 )
@@ -65,6 +66,7 @@ func connectMany(t *testing.T, pool *sql.DB, n int) {
 // TestFailover promotes the replica of a server, and turns the old server into a replica. For a moment, the address leads to the old
 // server, so the pool has connections that can only read old data.
 func TestFailover(t *testing.T) {
+	longtests.Slow(t)
 	t.Parallel()
 	first := pg.New(t)
 	t.Cleanup(first.Remove)

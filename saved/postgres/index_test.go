@@ -15,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/archive"
@@ -64,6 +65,7 @@ func (x *indexedNode) count(t *testing.T) {
 }
 
 func TestIndexBehindPooler(t *testing.T) {
+	longtests.Slow(t)
 	x := serveIndexed(t, New(openPool(t, startPooler(t, "statement")), Options{Store: t.Name(), Takeover: time.Minute}))
 	for range 10 {
 		x.count(t)
@@ -72,6 +74,7 @@ func TestIndexBehindPooler(t *testing.T) {
 
 // TestIndexAfterLostReply makes a slot's owner take a new epoch.
 func TestIndexAfterLostReply(t *testing.T) {
+	longtests.Slow(t)
 	connect(t)
 	proxy := pg.NewProxy(t, running)
 	x := serveIndexed(t, New(openPool(t, proxy.Address()), Options{Store: t.Name(), Takeover: 10 * time.Second}))
@@ -91,6 +94,7 @@ func TestIndexAfterLostReply(t *testing.T) {
 }
 
 func TestRemoveIndexedKind(t *testing.T) {
+	longtests.Slow(t)
 	pool, _ := connect(t)
 	db := New(pool, Options{Store: t.Name(), Takeover: time.Minute})
 	x := serveIndexed(t, db)

@@ -137,6 +137,7 @@ const pause = 20 * time.Millisecond
 
 // TestKeysMove starts and stops nodes while objects are called. Each call runs once, and none fails.
 func TestKeysMove(t *testing.T) {
+	longtests.Slow(t)
 	pool, _ := connect(t)
 	store := fmt.Sprint(t.Name(), rand.Uint32()) // a new one for each run of -count
 	db := New(pool, Options{Store: store})
@@ -173,6 +174,7 @@ func TestKeysMove(t *testing.T) {
 // TestKeysSurvive kills or pauses nodes while their objects are called. Acknowledged lines stay, in order, the old hosts add no more lines, and
 // each object wakes.
 func TestKeysSurvive(t *testing.T) {
+	longtests.Slow(t)
 	if folder := os.Getenv(hostFolder); folder != "" {
 		serveCountersUntilKilled(t, folder)
 		return

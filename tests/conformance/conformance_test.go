@@ -77,6 +77,7 @@ func TestCanceledLookupsDontProlongStop(t *testing.T) {
 // TestJointStopEndsWithItsWork runs a cell in which nodes wait for each other so long that they survey their work only once a
 // second. Agreeing that all are idle takes several rounds, which must not wait that long.
 func TestJointStopEndsWithItsWork(t *testing.T) {
+	longtests.Slow(t)
 	for range 2 * attempts {
 		simulate(t, kept|actor|balanced|held|call|method|remote|instrumented|longGrace|lengthy|allStop, false)
 	}
@@ -124,6 +125,14 @@ func selectCells(t *testing.T, known list) []set {
 		cells = product(pattern)
 	} else if !longtests.Enabled() && !*pairsFlag && !*listedFlag && *cellsFlag == "" {
 		cells = thin(cover(2))
+		if testing.Short() { // Each value once, instead of each pair.
+			var seen set
+			cells = slices.DeleteFunc(cells, func(cell set) bool {
+				isCovered := cell&^seen == 0
+				seen |= cell
+				return isCovered
+			})
+		}
 	} else {
 		cells = slices.DeleteFunc(cover(longtests.Pick(2, 3)), func(cell set) bool { return !pattern.matches(cell) })
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/files"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -42,6 +43,7 @@ func postTo(ctx context.Context, n, bytes int, next func(i int) files.Sink) erro
 
 // TestStuckMemberHoldsUpNoSender sends many times as many jobs as a mailbox holds to a group with a member that hangs.
 func TestStuckMemberHoldsUpNoSender(t *testing.T) {
+	longtests.Slow(t)
 	const mailbox, jobs = 90, 600
 	for _, route := range []string{"plain", "stream", "narrowed", "intercepted", "local member", "replaced member"} {
 		t.Run(route, func(t *testing.T) {
@@ -164,6 +166,7 @@ func TestCrowdedLinkServesHealthyReceiver(t *testing.T) {
 // A batch takes less of the link than single messages. With several processors, the sizes of batches depend on scheduling, and the
 // link holds from 8,000 to 17,000 jobs. With one, it holds about 16,000.
 func TestCycleOnCrowdedLink(t *testing.T) {
+	longtests.Slow(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for jobs, mayFail := range map[int]bool{12000: false, 40000: true} {
 		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {

@@ -12,11 +12,13 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
 
 func TestMembersAgreeAfterAPartition(t *testing.T) {
+	longtests.Slow(t)
 	for name, c := range map[string]struct {
 		skew                       time.Duration // of the second publisher
 		firstStops, secondRestarts bool

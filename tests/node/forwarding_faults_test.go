@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/party"
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 )
 
@@ -25,6 +26,7 @@ func (w failOnWrite) Write(line []byte) (int, error) {
 // TestForwardingWithoutRoute passes a guest's calls on to a node that the guest may be unable to reach. They take no longer
 // than their methods, cause no warnings, and reveal no internal details.
 func TestForwardingWithoutRoute(t *testing.T) {
+	longtests.Slow(t)
 	for _, obstacle := range []string{"none", "RefuseIntroduced", "firewall"} {
 		t.Run(obstacle, func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {

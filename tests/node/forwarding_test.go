@@ -9,6 +9,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/party"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -77,6 +78,7 @@ func dialAsGuest(t *testing.T, bob *vatwork.Node) *vatwork.Client {
 
 // TestPipelineOutlivesIntroducer pipelines three steps, one of which takes a minute. Bob is lost after a second.
 func TestPipelineOutlivesIntroducer(t *testing.T) {
+	longtests.Slow(t)
 	routes := map[string]func(ctx context.Context, bob *vatwork.Node) (party.CapBla, error){
 		"plain reference": func(ctx context.Context, bob *vatwork.Node) (party.CapBla, error) {
 			return vatwork.Lookup[party.CapBla](ctx, bob, "carol")

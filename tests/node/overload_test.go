@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -184,6 +185,7 @@ func TestOverload(t *testing.T) {
 
 // TestOverloadWorkloads has the workloads that defeat an estimate of a method's run time.
 func TestOverloadWorkloads(t *testing.T) {
+	longtests.Slow(t)
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
 		times      []time.Duration // of consecutive calls

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
@@ -69,6 +70,7 @@ func TestRevokeBeforeSubscribe(t *testing.T) {
 // TestRevokeLinkDuringFailover takes a link back while a part of the cluster fails. vat.Retry outlasts that, and afterward the
 // link neither works nor gets new values.
 func TestRevokeLinkDuringFailover(t *testing.T) {
+	longtests.Slow(t)
 	heal := func(sim *nodetest.Simulation) { time.AfterFunc(40*time.Second, sim.Heal) }
 	for name, fault := range map[string]func(*nodetest.Simulation){
 		"the store's host crashes": func(sim *nodetest.Simulation) { sim.Kill(sim.Node("store")) },

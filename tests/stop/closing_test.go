@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -78,6 +79,7 @@ func TestShutdownIsWork(t *testing.T) {
 
 // TestShutdownCallsClosingShard lets busy sessions add their calls to the totals of all shards, their own included.
 func TestShutdownCallsClosingShard(t *testing.T) {
+	longtests.Slow(t)
 	for _, event := range []string{"stop", "two stops", "join", "service"} {
 		t.Run(event, func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -67,6 +68,7 @@ func TestWorkerStopsUnderFlood(t *testing.T) {
 // The same with the only worker. The coordinator's method waits for the next one, so the replies behind it can't run before
 // the stop has ended. They stay in the coordinator's mailbox.
 func TestOnlyWorkerStopsUnderFlood(t *testing.T) {
+	longtests.Slow(t)
 	simulateStop(t, func(s stopTest) {
 		const jobs, badReply = 5000, 7
 		var worked, replies atomic.Int64

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -31,6 +32,7 @@ func (p longPoll) Ended(ctx context.Context) (string, error) {
 // TestForwardedLongPollDoesntProlongStop stops each node on the route of a long poll that an introducer has forwarded. The
 // host has announced its answer to the caller, unless it can't reach the caller.
 func TestForwardedLongPollDoesntProlongStop(t *testing.T) {
+	longtests.Slow(t)
 	for _, route := range []string{"direct", "unreachable"} {
 		for _, stopping := range []string{"caller", "introducer", "host"} {
 			t.Run(route+"/"+stopping, func(t *testing.T) {

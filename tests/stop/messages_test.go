@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -117,6 +118,7 @@ func TestReplyReachesStoppingHost(t *testing.T) {
 // TestBacklogDoesntProlongStop stops nodes with minutes' worth of messages, whose methods call the sender's node. Those that
 // have begun finish.
 func TestBacklogDoesntProlongStop(t *testing.T) {
+	longtests.Slow(t)
 	for _, stopping := range []string{"sender", "receiver", "both"} {
 		t.Run(stopping, func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -40,6 +41,7 @@ func (s stopTest) wantHost(key string, want *vatwork.Node) {
 // TestBusyShardMovesLater lets a node join during a long method. The shard's other objects keep their subscriptions, run
 // their reminders, and answer within seconds.
 func TestBusyShardMovesLater(t *testing.T) {
+	longtests.Slow(t)
 	simulateStop(t, func(s stopTest) {
 		one, two, keys := s.Start("one"), s.Start("two"), movingKeys(3)
 		var wakes atomic.Int32
@@ -161,6 +163,7 @@ func TestTimersMessagesDontKeepShard(t *testing.T) {
 
 // TestLongPollsHoldNoCalls lets a node join while a shard always has a long poll. It moves once they have ended.
 func TestLongPollsHoldNoCalls(t *testing.T) {
+	longtests.Slow(t)
 	for _, poll := range []time.Duration{4 * time.Second, 20 * time.Second} {
 		simulateStop(t, func(s stopTest) {
 			one, two, keys := s.Start("one"), s.Start("two"), movingKeys(2)

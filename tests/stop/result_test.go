@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -28,6 +29,7 @@ func (s stopTest) wantCutoff(n *vatwork.Node) {
 
 // TestSlowShutdownMethods outlasts Policy.StopTimeout. The stop waits for Shutdown until its own deadline, and then reports it.
 func TestSlowShutdownMethods(t *testing.T) {
+	longtests.Slow(t)
 	for name, start := range map[string]func(s stopTest, n *vatwork.Node, d time.Duration, save func()){
 		"actor": func(s stopTest, n *vatwork.Node, d time.Duration, save func()) {
 			x, err := vat.Spawn[jobapi.Job](n.Vat(), jobapi.JobMethods, func() jobapi.JobServer {

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -203,6 +204,7 @@ var senderRoutes = map[string]route{
 
 // TestCallbackRoutes stops node one while its work waits for node two, which calls it back by each kind of reference.
 func TestCallbackRoutes(t *testing.T) {
+	longtests.Slow(t)
 	intercept := func(c *vatwork.Config) {
 		c.ClientInterceptors = []vat.ClientInterceptor{passOn}
 		c.ServerInterceptors = []vat.ServerInterceptor{func(ctx context.Context, _ vat.ServerCall, next call) error { return next(ctx) }}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -145,6 +146,7 @@ func TestSuccessorStartsDuringStop(t *testing.T) {
 
 // TestServiceCloseWaitsForGrace closes the service before its node, as a deferred Close does.
 func TestServiceCloseWaitsForGrace(t *testing.T) {
+	longtests.Slow(t)
 	withAndWithoutSuccessor(t, func(s stopTest, _, front *vatwork.Node, offer func()) {
 		patient := s.Start("patient", func(c *vatwork.Config) { c.Grace = time.Minute })
 		service := s.serveSavingJobs(patient, job{work: func(context.Context) error { time.Sleep(50 * time.Second); return nil }}, func() {})

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 )
 
@@ -56,6 +57,7 @@ func (r reporter) OnReminder(ctx context.Context, _ string) error { return r.run
 // TestOnlyRunningReminderFinishes stops a host during the first of an object's reminders. That one finishes and is recorded,
 // and the others wait for the next host, although some are already in the mailbox. So each runs once.
 func TestOnlyRunningReminderFinishes(t *testing.T) {
+	longtests.Slow(t)
 	for _, reminders := range []int32{1, 6} {
 		for _, way := range []string{"database", "file", "successor", "Service.Close"} {
 			t.Run(fmt.Sprint(reminders, " ", way), func(t *testing.T) {

@@ -13,7 +13,11 @@ import (
 // TestInNode runs the tests in JavaScript.
 func TestInNode(t *testing.T) {
 	needModules(t)
-	out, err := exec.Command("node", "--test").CombinedOutput()
+	args := []string{"--test"}
+	if testing.Short() { // Don't run the TypeScript compiler, or wait for leftover timers.
+		args = append(args, "--test-force-exit", "test/client.test.js")
+	}
+	out, err := exec.Command("node", args...).CombinedOutput()
 	if err != nil {
 		t.Errorf("node --test: %v\n%s", err, out)
 	}

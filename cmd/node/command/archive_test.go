@@ -18,6 +18,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/archive"
@@ -273,6 +274,7 @@ func (s *failingStore) Put(ctx context.Context, rows []database.Row) error {
 // TestInterruptedImport stops an import and a removal after each of their writes. Nodes refuse what is incomplete, and a
 // second run has the result of an undisturbed one.
 func TestInterruptedImport(t *testing.T) {
+	longtests.Slow(t)
 	source := shortFolder(t)
 	h := startHouse(t, source, "room", "hall")
 	h.furnish()

@@ -37,6 +37,7 @@ func startPostgres(t *testing.T) string {
 
 // TestMoveToPostgres follows the advice of a node that refuses PostgreSQL because of its files.
 func TestMoveToPostgres(t *testing.T) {
+	longtests.Slow(t)
 	address, folder, file := startPostgres(t), shortFolder(t), filepath.Join(t.TempDir(), "export")
 	pool, err := sql.Open("postgres", address)
 	check(t, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
@@ -32,6 +33,7 @@ func (x *tally) Start(ctx context.Context, cents uint64, _ float64) error {
 
 // TestCanary takes the steps of "Trying a new kind on one node" in docs/upgrades.md.
 func TestCanary(t *testing.T) {
+	longtests.Slow(t)
 	server := pg.New(t)
 	t.Cleanup(server.Remove)
 	check(t, server.Create())

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
@@ -46,6 +47,7 @@ const touch = "$(>$PWNED)"
 // TestShells completes command lines in real shells. Other vats try to run commands through the
 // names that they publish and their own names.
 func TestShells(t *testing.T) {
+	longtests.Slow(t)
 	capnpbugs.SkipIfOff(t)
 	v := newVillage(t)
 	node, err := vatwork.Start(t.Context(), vatwork.Config{Name: touch, Data: v.data("store"), Logger: slog.New(slog.DiscardHandler)})

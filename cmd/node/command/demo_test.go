@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // runDemo runs the command demo, and returns the trace and the output.
@@ -106,6 +108,7 @@ func checkTheChecker(t *testing.T, records []record, held bool) {
 // TestDemoRepeatable expects that each run prints the same messages in the same order. Only nonces
 // and times differ.
 func TestDemoRepeatable(t *testing.T) {
+	longtests.Slow(t)
 	t.Parallel()
 	tell := func() []string {
 		text, _, _ := runDemo(t)

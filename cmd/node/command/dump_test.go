@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 )
@@ -48,6 +49,7 @@ func serveHalls(t *testing.T, nodes *nodetest.Cluster, hasSchema bool) *vatwork.
 
 // TestDump prints states from a member that doesn't serve them. One shard has several pages.
 func TestDump(t *testing.T) {
+	longtests.Slow(t)
 	nodes := nodetest.New(t)
 	host := serveHalls(t, nodes, true)
 	client := nodes.Start("client")

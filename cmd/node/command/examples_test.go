@@ -19,10 +19,12 @@ import (
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // TestCallExamples calls the objects of all examples that run until they are stopped.
 func TestCallExamples(t *testing.T) {
+	longtests.Slow(t)
 	capnpbugs.SkipIfOff(t)
 	t.Parallel()
 	v := newVillage(t)

@@ -22,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 )
 
@@ -116,6 +117,7 @@ const describeConnection = `SELECT concat_ws(' ', current_setting('cluster_name'
 
 // TestAddressesAsInPsql connects with psql and with the command's pool, and asks the server where each has arrived.
 func TestAddressesAsInPsql(t *testing.T) {
+	longtests.Slow(t)
 	files, empty := t.TempDir(), shortFolder(t)
 	write := func(path, text string) {
 		check(t, os.MkdirAll(filepath.Dir(filepath.Join(files, path)), 0o700))

@@ -16,6 +16,7 @@ import (
 
 	_ "github.com/lib/pq"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/postgres"
@@ -52,6 +53,7 @@ func (w *interruptedWriter) Write(b []byte) (int, error) {
 
 // TestExportFromPostgres exports one store from the kinds of servers and addresses that operators have.
 func TestExportFromPostgres(t *testing.T) {
+	longtests.Slow(t)
 	server := pg.New(t)
 	t.Cleanup(server.Remove)
 	check(t, server.Create())

@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/archive"
@@ -249,6 +250,7 @@ func TestEraseMissing(t *testing.T) {
 
 // TestSlowErase shows that --timeout bounds the node's silence, and not the whole erasure.
 func TestSlowErase(t *testing.T) {
+	longtests.Slow(t)
 	t.Parallel()
 	node, waiting := nodetest.New(t).Start("host"), make(chan struct{})
 	must(saved.Serve(t.Context(), node, saved.ServeOptions{}, storedRooms("room", waiting)))

@@ -110,6 +110,7 @@ func follow(w *browser.Window, selector string) {
 // TestStuckCallInBrowser finds a stuck call on the page and cancels it, so that the call behind it goes on. Then it
 // restarts and stops an actor.
 func TestStuckCallInBrowser(t *testing.T) {
+	longtests.Slow(t)
 	w := browser.Open(t, "401", "Password forms should have")
 	m := newMatch(t, "secret")
 	web := httptest.NewServer(m.page)

@@ -22,6 +22,7 @@ import (
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/internal/testutil/browser"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -207,6 +208,7 @@ func (neighbour) References(context.Context) (references []insightapi.Reference,
 
 // TestLargeClusterInBrowser shows a cluster of 100 members, of which two have lost a third one.
 func TestLargeClusterInBrowser(t *testing.T) {
+	longtests.Slow(t)
 	w := browser.Open(t)
 	members := town{"alice"}
 	for i := range 99 {

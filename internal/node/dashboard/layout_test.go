@@ -18,6 +18,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/internal/testutil/browser"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -96,6 +97,7 @@ const (
 
 // TestLayoutInBrowser shows crowded pages on a phone, and on a larger screen.
 func TestLayoutInBrowser(t *testing.T) {
+	longtests.Slow(t)
 	w := browser.Open(t)
 	defer func() { w.Close() }()
 	for _, count := range []int{2, 3, 4, 7, 9, 12} {

@@ -30,6 +30,14 @@ func Only(t testing.TB) {
 	}
 }
 
+// Slow skips t under go test -short. Call it before the test starts anything.
+func Slow(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("slow test: it runs without -short")
+	}
+}
+
 // QuickSeeds makes t's simulations run n seeds instead of nodetest's default, unless long tests are on or the command line
 // selects seeds. It sets a flag until t ends, so t must not be parallel.
 func QuickSeeds(t testing.TB, n int) {

@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -147,6 +148,7 @@ func (c *campaign) compareWithScan(t *testing.T) {
 }
 
 func TestChaos(t *testing.T) {
+	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		versions := map[string]*atomic.Int64{}
 		for _, host := range hosts {

@@ -51,6 +51,7 @@ func postgresSite(t *testing.T, driver, address string) (*site, *postgres.Databa
 }
 
 func TestPostgres(t *testing.T) {
+	longtests.Slow(t)
 	address := startServer(t).Address()
 	admin := openPool(t, "postgres", address)
 	run := func(name, driver, settings string, test func(*testing.T, *site)) {
