@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -52,7 +53,7 @@ func (s forGuests) Invite(ctx context.Context, peer transport.VatID, proof strin
 	if err != nil {
 		return none, errcode.Private(err)
 	}
-	if err := refuses(r.Terms, peer, s.clock.Now()); err != nil {
+	if err := refuses(r.Terms, peer, time.Now()); err != nil {
 		s.Refused.Add(1) // The node logs the refusal.
 		if errors.Is(err, errExpired) {
 			return none, refusedExpired

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -34,7 +35,7 @@ func (k *Kind) Each(ctx context.Context, f func(*storage.Object) bool) error {
 	if s == nil {
 		return k.errNoStore()
 	}
-	unreachable, err := s.unreachable(ctx, s.clock.Now())
+	unreachable, err := s.unreachable(ctx, time.Now())
 	if err != nil {
 		return fmt.Errorf("saved: reading which references have expired: %w", err)
 	}

@@ -155,7 +155,7 @@ func (s *Store) restore(ctx context.Context, d digest, caller transport.VatID) (
 	if err != nil {
 		return capnp.Client{}, err
 	}
-	if err := refuses(r.Terms, caller, s.clock.Now()); err != nil {
+	if err := refuses(r.Terms, caller, time.Now()); err != nil {
 		s.Refused.Add(1)
 		s.repeats.Warn("saved reference refused", "reference", d.String(), "label", r.Terms.Label, "peer", string(caller), "err", err)
 		return capnp.Client{}, err

@@ -18,7 +18,6 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/node/guests"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/syncutil"
@@ -47,7 +46,6 @@ type Store struct {
 	Node    *vatwork.Node
 	Refused atomic.Uint64 // attempts to restore a reference that its terms forbid
 
-	clock     *clock.Clock // for expiries; nil except in tests
 	key       ed25519.PrivateKey
 	kinds     map[string]*Kind
 	hasRemove bool          // one of the kinds has a function Remove
@@ -82,7 +80,6 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (*S
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.shutdown = vat.WithShutdown(context.Background(), s.running)
 	s.closing = syncutil.OnceValue(s.close)
-	s.clock = parts.Of(node.Vat()).Clock.Load()
 	s.inUse = newInUse(s)
 
 	db, err := lease.Acquire(ctx, node.Context(), s.openDatabase)
@@ -101,7 +98,6 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (*S
 	}
 	archive.Expose(node, archive.ReferencesName, store)
 	context.AfterFunc(s.running, guests.Invite(node.Vat(), s.name(), forGuests{s}))
-	context.AfterFunc(s.running, s.clock.Serve(s.inUse))
 	s.tasks.Go(func() { s.sweep(s.running) })
 	if s.hasRemove {
 		s.tasks.Go(func() { s.keepCleaningUp(s.running) })
@@ -185,7 +181,7 @@ func (s *Store) sweep(ctx context.Context) {
 	var readings settledClock
 	for began := time.Now(); clock.Sleep(ctx, s.Idle); {
 		now := time.Now()
-		s.inUse.endExpired(s.clock.Now())
+		s.inUse.endExpired(now)
 		past := readings.read(now.Sub(began), now)
 		if s.database().Check() != nil {
 			continue // Another node does that.

@@ -125,7 +125,7 @@ func (u *inUse) newRelayLocked(r *reference, t target) (capnp.Client, *vat.Relay
 	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{
 		Context: a,
 		Check: func() error { // After a pause of the process, calls can come before the timers that end the relay.
-			if terms.Expires != 0 && hasExpired(terms, s.clock.Now()) {
+			if terms.Expires != 0 && hasExpired(terms, time.Now()) {
 				return errExpired
 			}
 			return l.Check() // The next node may have revoked the reference.
@@ -156,7 +156,7 @@ func (u *inUse) accessLocked(r *reference) *access {
 		known.Pointer = weak.Make(a)
 	}
 	if d := r.digest; r.Terms.Expires != 0 && known.expiry == nil {
-		known.expiry = time.AfterFunc(storeapi.Time(r.Terms.Expires).Sub(u.store.clock.Now()), func() { u.end(d, errExpired) })
+		known.expiry = time.AfterFunc(time.Until(storeapi.Time(r.Terms.Expires)), func() { u.end(d, errExpired) })
 	}
 	u.accesses[r.digest] = known
 	return a
@@ -249,21 +249,6 @@ func (u *inUse) awaitCanceled(ctx context.Context, digests ...digest) error {
 // has slept.
 func (u *inUse) endExpired(now time.Time) {
 	u.endWhere(errExpired, func(a *access) bool { return hasExpired(a.terms, now) })
-}
-
-// WakeDue implements clock.Service, so that a test's clock stops at each expiry of a reference in use, and its calls end.
-func (u *inUse) WakeDue(context.Context) (first time.Time, _ map[string]float64) {
-	now := u.store.clock.Now()
-	u.endExpired(now)
-	first = now.AddDate(100, 0, 0)
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for _, known := range u.accesses {
-		if a := known.Value(); a != nil && hasExpired(a.terms, first) {
-			first = storeapi.Time(a.terms.Expires)
-		}
-	}
-	return first, nil
 }
 
 // stopExpiries stops the timers of a closed store, which would keep it in memory.
