@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/vat"
@@ -164,6 +165,31 @@ func TestGoroutineIsRefusedAfterActorsStop(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestStoppedActorsNameStaysRefused sends after the node has given up its names, while a published object's Shutdown runs.
+func TestStoppedActorsNameStaysRefused(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		ctx, one := s.Context(), s.Start("one")
+		s.serveJobs(one, false, job{})
+		s.must(vatwork.Publish(ctx, one, "sink", s.spawnSink(one, func(context.Context) error { return nil })))
+		isLate, sent := make(chan struct{}), make(chan error, 1)
+		go func() {
+			<-isLate
+			sent <- vatwork.Find[ticker.Subscriber](one, "sink").Update(vat.OneWay(ctx), 0)
+		}()
+		last := greeting.NewGreeter(relative{func() {
+			time.Sleep(100 * time.Millisecond)
+			close(isLate)
+			time.Sleep(100 * time.Millisecond)
+		}})
+		s.must(vatwork.Publish(ctx, one, "last", last))
+		last.Release()
+		s.closeWithin(2*time.Second, one)
+		if err := <-sent; !errors.Is(err, vat.ErrClosed) {
+			s.Errorf("the message returned %v, want ErrClosed", err)
+		}
+	})
 }
 
 // TestGoroutineSendsToOwnName has a Shutdown method wait for a goroutine, which sends on a reconnecting reference to a name of

@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // Retire moves reconnecting references from this node's objects to other hosts: see [Find]. It waits until all calls
@@ -22,9 +23,11 @@ func (r *Registry) Retire(ctx context.Context) {
 	r.mu.Lock()
 	host := r.host
 	r.host = capnp.Client{}
-	own := map[string]bool{}
+	own := engine.OwnNames{}
 	for name, o := range r.table.own {
-		own[name] = o.held && o.Publisher == r.cfg.ID
+		if o.held && o.Publisher == r.cfg.ID {
+			own[name] = nil
+		}
 	}
 	r.mu.Unlock()
 	if r.stopPhase() != stop.Serving {
@@ -51,21 +54,22 @@ func (r *Registry) stopPhase() stop.Phase {
 // keepForShutdowns is called before a stop releases the published objects. Actors' Shutdown methods are still to run, and may
 // look up a name that only this node has. So it keeps the objects that needn't be released, until the vat closes.
 func (r *Registry) keepForShutdowns() {
-	local, sole, kept := r.adapter(), map[string]bool{}, map[string]capnp.Client{}
+	local, sole, kept := r.adapter(), engine.OwnNames{}, map[string]capnp.Client{}
 	r.mu.Lock()
 	for name, o := range r.table.own {
 		if o.held && o.Publisher == r.cfg.ID && !o.isShared() {
-			sole[name], kept[name] = true, o.pub.published.AddRef()
+			kept[name] = o.pub.published.AddRef()
 		}
 	}
 	r.mu.Unlock()
-	local.SetOwnNames(sole) // A group's other members remain.
 	for name, c := range kept {
+		sole[name] = local.StoppedActor(c)
 		if !local.OutlivesName(c) {
 			c.Release()
 			delete(kept, name)
 		}
 	}
+	local.SetOwnNames(sole) // A group's other members remain.
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.kept = kept

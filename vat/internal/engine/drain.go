@@ -34,7 +34,7 @@ type drain struct {
 	losses
 	lastLink atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
 
-	ownNames atomic.Pointer[map[string]bool] // see SetOwnNames
+	ownNames atomic.Pointer[OwnNames]
 
 	peersHaveAccepted atomic.Bool // A peer that is stopping, too, has calls of the class stop.Work.
 
@@ -222,8 +222,12 @@ func (d *drain) refusesParcel(c *Call) bool {
 	return stoppedBy(h) != nil
 }
 
-// SetOwnNames sets the names that the stopping vat publishes itself, or was the last to publish. The caller must not change them.
-func (e *Engine) SetOwnNames(names map[string]bool) { e.drain.ownNames.Store(&names) }
+// OwnNames has the names that a stopping vat publishes itself, or was the last to publish. The value is the name's actor if that
+// had stopped before the vat gave the name up, and otherwise nil.
+type OwnNames map[string]*actors.Host
+
+// SetOwnNames replaces the vat's own names. The caller must not change them afterward.
+func (e *Engine) SetOwnNames(names OwnNames) { e.drain.ownNames.Store(&names) }
 
 // A NamedRelay is the host of a reconnecting reference.
 type NamedRelay interface {
@@ -248,7 +252,11 @@ func (d *drain) awaitOwnName(c *Call) (h *actors.Host) {
 			relay, _ = o.Host.(NamedRelay)
 		}
 	})
-	if relay == nil || !(*names)[relay.FoundBy()] {
+	if relay == nil {
+		return nil
+	}
+	stopped, isOwn := (*names)[relay.FoundBy()]
+	if !isOwn {
 		return nil
 	}
 	var cancel <-chan struct{}
@@ -257,7 +265,7 @@ func (d *drain) awaitOwnName(c *Call) (h *actors.Host) {
 	}
 	to := relay.AwaitHost(cancel)
 	if to == nil {
-		return nil
+		return stopped // Giving the name up doesn't admit what was refused a moment earlier.
 	}
 	c.e.Loop.Run(func() {
 		defer to.Release()
@@ -271,14 +279,7 @@ func (d *drain) awaitOwnName(c *Call) (h *actors.Host) {
 // OutlivesName reports whether c leads to an object of this vat that serves calls, and that a stop needn't release: an actor,
 // which the stop ends anyway, or a plain object without a Shutdown method.
 func (e *Engine) OutlivesName(c capnp.Client) bool {
-	var o *object
-	to := e.Clients.Find(c)
-	e.Loop.Run(func() {
-		defer to.Release()
-		if b := bindingAt(graph.End(to)); b != nil {
-			o = b.object
-		}
-	})
+	o := e.objectOf(c)
 	if o == nil {
 		return false
 	}
@@ -286,6 +287,26 @@ func (e *Engine) OutlivesName(c capnp.Client) bool {
 		return s.Release == nil && s.shutdowner() == nil
 	}
 	return stoppedBy(o.host()) == nil
+}
+
+// StoppedActor returns the actor of this vat that c leads to, if it has stopped, and otherwise nil.
+func (e *Engine) StoppedActor(c capnp.Client) *actors.Host {
+	if o := e.objectOf(c); o != nil && stoppedBy(o.host()) != nil {
+		return o.host()
+	}
+	return nil
+}
+
+// objectOf returns the object of this vat that c leads to, or nil.
+func (e *Engine) objectOf(c capnp.Client) (o *object) {
+	to := e.Clients.Find(c)
+	e.Loop.Run(func() {
+		defer to.Release()
+		if b := bindingAt(graph.End(to)); b != nil {
+			o = b.object
+		}
+	})
+	return o
 }
 
 // receiverOf returns the actor of its own vat that c is known to lead to, or nil.
