@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -52,6 +53,7 @@ func followPage(t *testing.T, n *vatwork.Node, path string, want ...string) {
 // TestPageOfCluster shows what happens between two nodes on the page of a third. A fourth node
 // hides its activity.
 func TestPageOfCluster(t *testing.T) {
+	longtests.Slow(t)
 	capnpbugs.SkipIfOff(t)
 	alice, _ := start(t, configure(t, "alice", withPage))
 	bob, _ := start(t, configure(t, "bob", joining(alice)))

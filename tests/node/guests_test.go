@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork"
 	api "github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -220,6 +221,7 @@ func TestIntroducedAreProxied(t *testing.T) {
 
 // TestOnlyMembersIntroduce lets a guest pass on a reference. Its recipient must stay outside.
 func TestOnlyMembersIntroduce(t *testing.T) {
+	longtests.Slow(t)
 	lobby, game := startLobby(t)
 	p := newPlayer(t, lobby, "127.0.0.1:0")
 	if host := vat.HostOf(p.Vat, p.seat); host != game.Vat().ID() {

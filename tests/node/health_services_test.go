@@ -7,12 +7,14 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
 // A node is unhealthy while one of its own published actors has failed for good.
 func TestHealthOfFailedService(t *testing.T) {
+	longtests.Slow(t)
 	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Health = "127.0.0.1:0" }))
 	other, _ := start(t, configure(t, "other", func(c *vatwork.Config) { c.Health = "127.0.0.1:0" }))
 	publish := func() greeting.Greeter {

@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/node/health"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )
@@ -89,6 +90,7 @@ func TestHealthPages(t *testing.T) {
 // TestHealthOfBusyObjects checks the health of objects that run a method without call.Go while other calls wait. A Kubernetes probe waits
 // only one second.
 func TestHealthOfBusyObjects(t *testing.T) {
+	longtests.Slow(t)
 	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Health = "127.0.0.1:0" }))
 	caller, _ := start(t, configure(t, "caller"))
 	for name, host := range map[string]func(stuck) greeting.Greeter{

@@ -17,6 +17,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
@@ -225,6 +226,7 @@ func (c *lineCounter) Handle(_ context.Context, r slog.Record) error {
 
 // TestOutsiderCannotFloodLog repeats each event that an outsider can cause. The log has each, but not each time.
 func TestOutsiderCannotFloodLog(t *testing.T) {
+	longtests.Slow(t)
 	const repeats = 100
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		ctx, log := t.Context(), &lineCounter{Handler: slog.DiscardHandler, lines: map[string]int{}}

@@ -145,6 +145,7 @@ func (r *rush) wantGoodput(capacity float64, d time.Duration) {
 
 // TestOverload overloads each kind of receiver. A timeout later, a burst that only just fits loses no call.
 func TestOverload(t *testing.T) {
+	longtests.Slow(t)
 	for _, kind := range []string{"plain", "actor", "pool", "durable"} {
 		for _, where := range []string{"local", "remote"} {
 			t.Run(kind+"/"+where, func(t *testing.T) {

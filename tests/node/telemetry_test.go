@@ -21,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	stream "github.com/vatwork/vatwork/examples/stream/files"
 	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/vat/telemetry"
@@ -89,6 +90,7 @@ func TestExport(t *testing.T) {
 
 // TestMetricsWithoutTraces closes a node while its collector for traces is down. The last metrics still arrive.
 func TestMetricsWithoutTraces(t *testing.T) {
+	longtests.Slow(t)
 	got := collectorFor(t)
 	down := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
 	defer down.Close()
@@ -215,6 +217,7 @@ func callOnce(t *testing.T, n *vatwork.Node, m capnp.Method) {
 
 // TestMetricsOfManyMethods calls more methods than OpenTelemetry tells apart by default.
 func TestMetricsOfManyMethods(t *testing.T) {
+	longtests.Slow(t)
 	const methods = 2100
 	got := collectorFor(t)
 	t.Setenv("OTEL_METRIC_EXPORT_INTERVAL", "1000") // milliseconds. The last export, by Close, is too short for a busy machine.

@@ -25,6 +25,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
@@ -203,6 +204,7 @@ func (d *dialogue) end() {
 // TestWalkThrough plays the cluster of the README: three nodes, a name that one node publishes and
 // another finds, and calls that still work after the node between them is killed.
 func TestWalkThrough(t *testing.T) {
+	longtests.Slow(t)
 	t.Parallel()
 	v := newVillage(t)
 	v.run("carol")
