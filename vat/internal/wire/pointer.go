@@ -88,7 +88,8 @@ func follow(seg *capnp.Segment, at int) (object, bool) {
 			return object{}, false
 		}
 	}
-	o := object{pointer: p, seg: seg, at: base + p.offset()*word}
+	start := int64(base) + int64(p.offset())*word // An int of 32 bits would wrap around.
+	o := object{pointer: p, seg: seg, at: int(start)}
 	var size int64
 	switch {
 	case p == 0:
@@ -102,7 +103,7 @@ func follow(seg *capnp.Segment, at int) (object, bool) {
 	default:
 		return object{}, false
 	}
-	if o.at < 0 || size > int64(len(seg.Data())-o.at) {
+	if start < 0 || size > int64(len(seg.Data()))-start {
 		return object{}, false
 	}
 	o.size = int(size)
