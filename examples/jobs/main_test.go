@@ -149,7 +149,7 @@ func TestStreamResumesAtAnotherWorker(t *testing.T) {
 	}
 }
 
-// Each host crashes once, so both the job and the store of links move.
+// TestLinkSurvivesMovesUntilRevoked crashes each host once, so that the job and the store that keeps its links both fail over.
 func TestLinkSurvivesMovesUntilRevoked(t *testing.T) {
 	simulate(t, 2*time.Minute, func(t *testing.T, w world) {
 		ctx := t.Context()
