@@ -35,6 +35,8 @@ type Core struct {
 
 	ended provision.Ended // provisions and awaits
 
+	unfinished map[*Response]*question // held: see delayFinish
+
 	absent        absentCallers
 	pickups       pickups
 	detours       map[rpc.VatID]*detours // by the host whose next session they wait for
@@ -128,8 +130,8 @@ func New(cfg Config) *Core {
 	v := &Core{
 		cfg: cfg, budget: budget.New(cfg.Limits.PeerBytes), sessions: map[rpc.VatID]*Session{}, exceeded: map[string]uint64{},
 		refusedCalls: map[rpc.Method]uint64{}, awaits: map[rpc.Introduction]*awaitedAnswer{}, deadlines: map[int]deadline{},
-		detours: map[rpc.VatID]*detours{},
-		absent:  absentCallers{answers: map[rpc.VatID]*list.List{}, places: map[*answer]unannounced{}},
+		detours: map[rpc.VatID]*detours{}, unfinished: map[*Response]*question{},
+		absent: absentCallers{answers: map[rpc.VatID]*list.List{}, places: map[*answer]unannounced{}},
 	}
 	v.provisions = &provision.Table{
 		Ended: &v.ended, Embargoes: cfg.Limits.Pipelined,

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // A forgotten call is a call that must still begin, although its caller has already finished it.
@@ -47,6 +49,36 @@ func (r *Response) forget() (goesOn bool) {
 		r.call.isCanceled, r.vat.work.Canceled = true, append(r.vat.work.Canceled, r.call)
 	}
 	return true
+}
+
+// delayFinish keeps q open if the Return msg may be an early one. The call then still waits at the peer, and only the
+// Finish of its original caller tells whether it must begin.
+func (q *question) delayFinish(msg *rpc.Message) {
+	early := q.s.vat.cfg.EarlyReturns
+	if len(early) == 0 || q.response == nil {
+		return
+	}
+	isUnmatched := rpc.IsThirdPartyAnswer(q.id) && q.interfaceID == 0 // Its method is not known yet: see standInFor.
+	isPromise := func(d rpc.Descriptor) bool { return d.Kind == rpc.SenderPromise }
+	if (early[q.method()] != nil || isUnmatched) && slices.ContainsFunc(msg.Payload.Caps, isPromise) {
+		q.response.holdUnfinished(q)
+	}
+}
+
+// holdUnfinished holds q until r is closed, unless q is nil or r belongs to local code, which never asks a call to begin.
+func (r *Response) holdUnfinished(q *question) {
+	if q != nil && r.state == responseOpen && (r.Owner == nil || r.crossing() != nil) {
+		q.hold()
+		r.vat.unfinished[r] = q
+	}
+}
+
+func (r *Response) releaseUnfinished() {
+	if q := r.vat.unfinished[r]; q != nil {
+		delete(r.vat.unfinished, r)
+		q.mustBegin = q.mustBegin || r.mustBegin
+		q.release()
+	}
 }
 
 // loseForgotten ends the forgotten calls of the peer that still wait: see lose. Methods end by themselves.

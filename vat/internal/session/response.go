@@ -121,6 +121,7 @@ func (r *Response) Unused() {
 	r.vat.release(r.results)
 	r.dropPipeline()
 	r.releaseQuestion()
+	r.releaseUnfinished()
 }
 
 // releaseQuestion releases the question that the call of r was sent as. If nothing else needs the

@@ -38,6 +38,7 @@ func (s *Session) receiveReturn(msg *rpc.Message) error {
 	case q.bypassFor != nil && q.state == questionOpen && closes:
 		q.lose(cmp.Or(msg.Exception, errHere))
 	default:
+		q.delayFinish(msg)
 		s.returnTo(q.detach(), msg)
 	}
 	if closes && q.state != questionClosed {

@@ -33,6 +33,7 @@ func (r *Response) take(other *Response) {
 	r.enter()
 	defer r.Release()
 	r.source = nil
+	r.holdUnfinished(r.vat.unfinished[other])
 	for _, part := range r.parts {
 		// Parts that are still at the peer have kept their old route until now. New calls reached the
 		// object sooner that way than behind a probe.

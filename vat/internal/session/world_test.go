@@ -558,6 +558,7 @@ func (w *world) leftovers() string {
 		all["provisions"] += v.v.provisions.Len()
 		all["awaited answers"] += len(v.v.awaits)
 		all["answers that wait for their caller"] += len(v.v.absent.answers)
+		all["delayed Finishes"] += len(v.v.unfinished)
 		all["deadlines"] += len(v.v.deadlines)
 		all["detours"] += len(v.v.detours)
 		all["introductions"] += v.v.Introductions()
