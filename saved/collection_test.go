@@ -41,16 +41,24 @@ var (
 type diary struct {
 	walletapi.WalletServer
 	run *func(context.Context) error
+	job func(context.Context) error // if set, reminders run it instead
 }
 
-func (d diary) Run(ctx context.Context, _ string) error        { return (*d.run)(ctx) }
-func (d diary) OnReminder(ctx context.Context, _ string) error { return (*d.run)(ctx) }
+func (d diary) Run(ctx context.Context, _ string) error { return (*d.run)(ctx) }
+
+func (d diary) OnReminder(ctx context.Context, _ string) error {
+	if d.job != nil {
+		return d.job(ctx)
+	}
+	return (*d.run)(ctx)
+}
 
 // A shelf is a simulated node that serves diaries.
 type shelf struct {
 	*testing.T
 	sim *nodetest.Simulation
 	run func(context.Context) error
+	job func(context.Context) error // for reminders that run while the test calls methods; set it before the first call
 }
 
 // onlyAscending hides the optional methods of a database, like a program's own implementation.
@@ -72,7 +80,7 @@ func atShelf(t *testing.T, store string, f func(*shelf)) {
 				o.Shared = &home.SoleOwner{Database: onlyAscending{db}}
 			}
 			_, err := Serve(ctx, node, o, Implement(diaries, walletapi.WalletMethods, func(context.Context, walletapi.Funds) (walletapi.WalletServer, error) {
-				return diary{run: &s.run}, nil
+				return diary{run: &s.run, job: s.job}, nil
 			}))
 			return err
 		}, func(c *vatwork.Config) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/vatwork/vatwork"
@@ -113,7 +114,7 @@ func TestRescheduledReminder(t *testing.T) {
 			atShelf(t, "file", func(s *shelf) {
 				first, moved := time.Now().Add(time.Second), make(chan struct{})
 				var runs []time.Duration
-				job := func(ctx context.Context) error {
+				s.job = func(ctx context.Context) error {
 					if c.isRunning {
 						vat.Go(ctx)
 						<-moved
@@ -123,12 +124,7 @@ func TestRescheduledReminder(t *testing.T) {
 					runs = append(runs, Due(ctx).Sub(first))
 					return Write(ctx, Reminder("run", Due(ctx).Add(day)))
 				}
-				set := func(at time.Time) {
-					s.in("a", func(ctx context.Context) error {
-						s.run = job
-						return Write(ctx, Reminder("run", at))
-					})
-				}
+				set := func(at time.Time) { s.write("a", Reminder("run", at)) }
 				set(first)
 				time.Sleep(10 * time.Second)
 				if c.to == 0 {
@@ -156,7 +152,7 @@ func TestReminderOverridesOtherMethod(t *testing.T) {
 			atShelf(t, "file", func(s *shelf) {
 				first, runs := time.Now().Add(time.Second), 0
 				moved := make(chan struct{})
-				job := func(ctx context.Context) error {
+				s.job = func(ctx context.Context) error {
 					if runs++; runs > 1 {
 						return nil
 					}
@@ -164,12 +160,7 @@ func TestReminderOverridesOtherMethod(t *testing.T) {
 					<-moved
 					return Write(ctx, Reminder("run", Now(ctx).Add(time.Minute)))
 				}
-				set := func(at time.Time) {
-					s.in("a", func(ctx context.Context) error {
-						s.run = job
-						return Write(ctx, Reminder("run", at))
-					})
-				}
+				set := func(at time.Time) { s.write("a", Reminder("run", at)) }
 				set(first)
 				time.Sleep(10 * time.Second)
 				if to == 0 {
@@ -179,6 +170,7 @@ func TestReminderOverridesOtherMethod(t *testing.T) {
 				}
 				close(moved)
 				time.Sleep(2 * time.Minute)
+				synctest.Wait()
 				if runs != 2 {
 					t.Errorf("the reminder has run %d times, want once more at the time that it set last", runs)
 				}
