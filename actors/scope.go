@@ -186,12 +186,12 @@ func (s *Scope) cancel(cause error) {
 	if s.cause == nil {
 		s.cause = cause
 	}
-	cancel, alarms := s.cancelCtx, s.alarms
+	if s.cancelCtx != nil { // under the lock, so that Err is never ahead of Done and context.Cause
+		s.cancelCtx(s.cause)
+	}
+	alarms := s.alarms
 	s.alarms = nil
 	s.Host().mu.Unlock()
-	if cancel != nil {
-		cancel(cause)
-	}
 	for a := range alarms {
 		a.cancel()
 	}

@@ -1,0 +1,33 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"testing"
+)
+
+// TestScopeEndsAtOnce polls a scope while it ends. Whoever sees its error must find Done closed, and the cause.
+func TestScopeEndsAtOnce(t *testing.T) {
+	why := errors.New("the actor has stopped")
+	for range 100 {
+		s := &Scope{instance: &Instance{host: new(Host)}}
+		done, cancel := s.Done(), s.cancelCtx
+		s.cancelCtx = func(cause error) {
+			runtime.Gosched()
+			cancel(cause)
+		}
+		go s.cancel(why)
+		for s.Err() == nil {
+			runtime.Gosched()
+		}
+		select {
+		case <-done:
+		default:
+			t.Fatal("Err is set, but Done is open")
+		}
+		if cause := context.Cause(s); cause != why {
+			t.Fatalf("the cause is %v, want %v", cause, why)
+		}
+	}
+}
