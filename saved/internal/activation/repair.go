@@ -57,8 +57,9 @@ func (o *Object) closeAndCall(ctx context.Context, f func() error) error {
 		return err
 	}
 	defer o.Lease.EndServer()
+	a := o.latest.Load() // Discard clears it on another goroutine.
 	done := o.actor.Discard()
-	if a := o.latest.Load(); a != nil {
+	if a != nil {
 		a.fail(exception.Disconnected("the object was closed, because it is being erased or its state replaced"))
 	}
 	o.endWrites()
