@@ -6,6 +6,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -25,16 +26,40 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
+var (
+	historyRooms = saved.Declare[roomapi.Room, roomapi.Recipe]("room")
+	roomHistory  = saved.CollectionOf(historyRooms, "history", func(line roomapi.Line) saved.IndexKey { return saved.IndexKey{line.Number} })
+)
+
+// A historyRoom keeps its lines in a collection, as examples/rooms has done since turnsRelease.
+type historyRoom struct {
+	roomapi.RoomServer
+	roomapi.Recipe
+}
+
+func openHistoryRoom(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
+	return &historyRoom{Recipe: r}, nil
+}
+
+func (x *historyRoom) Say(ctx context.Context, text string) (uint32, string, error) {
+	x.Said++
+	return x.Said, newNode, saved.StartWrite(ctx, saved.Recipe(x.Recipe), roomHistory.Put(roomapi.Line{Number: x.Said, Text: text}))
+}
+
 // TestHostsMoveOldData moves rooms that a node of an earlier release has stored from its file to PostgreSQL, where that
 // release adds to them, and back to a file, from which a node of today serves them.
 func TestHostsMoveOldData(t *testing.T) {
 	longtests.Only(t)
+	var rooms saved.AnyKind = newRooms
 	for _, release := range releases[slices.Index(releases, keysRelease):] {
-		t.Run(release, func(t *testing.T) { moveOldData(t, buildOldRooms(t, release)) })
+		if release == turnsRelease {
+			rooms = saved.Implement(historyRooms, roomapi.RoomMethods, openHistoryRoom)
+		}
+		t.Run(release, func(t *testing.T) { moveOldData(t, buildOldRooms(t, release), rooms) })
 	}
 }
 
-func moveOldData(t *testing.T, oldRooms string) {
+func moveOldData(t *testing.T, oldRooms string, rooms saved.AnyKind) {
 	server := pg.New(t)
 	t.Cleanup(server.Remove)
 	u := newUpdate(t, oldRooms, "")
@@ -87,7 +112,7 @@ func moveOldData(t *testing.T, oldRooms string) {
 	move(false)
 
 	u.database = ""
-	stop = u.startNew("node")
+	stop = u.serve("node", rooms)
 	talk("in a file again")
 	stop()
 	defer u.startOld("node")() // Only its rooms can be read.

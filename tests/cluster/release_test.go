@@ -59,13 +59,17 @@ func buildOld(t *testing.T, release, source string) string {
 	return filepath.Join(folder, "program")
 }
 
-// A newRoom keeps its lines like a room of examples/rooms. It also emits them, and sets a reminder with a name.
+// A newRoom keeps its lines in entries, as examples/rooms did before turnsRelease. It also emits them, and sets a reminder with a name.
 type newRoom struct {
 	roomapi.RoomServer
 	roomapi.Recipe
 }
 
 const newNode = "new"
+
+var newRooms = saved.KindOf("room", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
+	return &newRoom{Recipe: r}, nil
+})
 
 func (x *newRoom) Say(ctx context.Context, text string) (uint32, string, error) {
 	x.Said++
@@ -166,7 +170,9 @@ func (u *update) startOld(name string) (stop func()) {
 	return sync.OnceFunc(func() { u.must(errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait())) })
 }
 
-func (u *update) startNew(name string) (stop func()) {
+func (u *update) startNew(name string) (stop func()) { return u.serve(name, newRooms) }
+
+func (u *update) serve(name string, rooms saved.AnyKind) (stop func()) {
 	node, err := vatwork.Start(u.Context(), vatwork.Config{Name: name, Data: u.folder + "/" + name})
 	u.must(err)
 	var options saved.ServeOptions
@@ -176,8 +182,7 @@ func (u *update) startNew(name string) (stop func()) {
 		u.Cleanup(func() { pool.Close() })
 		options.Shared = postgres.New(pool, postgres.Options{Store: "rooms"})
 	}
-	service, err := saved.Serve(u.Context(), node, options,
-		saved.KindOf("room", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) { return &newRoom{Recipe: r}, nil }))
+	service, err := saved.Serve(u.Context(), node, options, rooms)
 	u.must(err)
 	return sync.OnceFunc(func() { u.must(errors.Join(node.Close(), service.Close())) })
 }
