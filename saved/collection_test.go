@@ -269,14 +269,20 @@ func TestCollectionPages(t *testing.T) {
 							t.Errorf("%s store, descending %v, limit %d: got %d values, %v", store, isDescending, limit, len(got), err)
 						}
 					}
-					var before, after runtime.MemStats
-					runtime.ReadMemStats(&before)
-					_, _, err := drafts.List(ctx, Query{Descending: isDescending, Limit: 1})
-					runtime.ReadMemStats(&after)
-					if n := after.Mallocs - before.Mallocs; n > 250 && (store != "own" || !isDescending) {
+					var counts [3]uint64 // Each includes whatever the node does meanwhile.
+					for i := range counts {
+						var before, after runtime.MemStats
+						runtime.ReadMemStats(&before)
+						if _, _, err := drafts.List(ctx, Query{Descending: isDescending, Limit: 1}); err != nil {
+							return err
+						}
+						runtime.ReadMemStats(&after)
+						counts[i] = after.Mallocs - before.Mallocs
+					}
+					if n := slices.Min(counts[:]); n > 250 && (store != "own" || !isDescending) {
 						t.Errorf("%s store, descending %v: a page of one value takes %d allocations", store, isDescending, n)
 					}
-					return err
+					return nil
 				})
 				slices.Reverse(all)
 			}

@@ -266,6 +266,8 @@ func TestMessagesLeaveNoData(t *testing.T) {
 			p.check(p.tell(from, to, "leave", 3))
 		}
 		p.awaitDelivery(time.Minute)
+		p.check(p.tell("filed/a", "filed/b", "leave", 1)) // If one pair has overtaken another, the next message closes the gap.
+		p.awaitDelivery(time.Minute)
 		entries, size := 0, 0
 		p.check(s.offline(func(f *archive.Folder) error {
 			for row, err := range f.Snapshot(t.Context(), 0, database.Slots-1) {
