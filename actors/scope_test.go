@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestScopeEndsAtOnce polls a scope while it ends. Whoever sees its error must find Done closed, and the cause.
+// TestScopeEndsAtOnce polls a scope while it ends. Once Err is not nil, Done must be closed and the cause set.
 func TestScopeEndsAtOnce(t *testing.T) {
 	why := errors.New("the actor has stopped")
 	for range 100 {

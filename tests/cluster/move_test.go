@@ -31,7 +31,7 @@ var (
 	roomHistory  = saved.CollectionOf(historyRooms, "history", func(line roomapi.Line) saved.IndexKey { return saved.IndexKey{line.Number} })
 )
 
-// A historyRoom keeps its lines in a collection, as examples/rooms has done since turnsRelease.
+// A historyRoom keeps its lines in a collection, as examples/rooms has done since release a6802420.
 type historyRoom struct {
 	roomapi.RoomServer
 	roomapi.Recipe

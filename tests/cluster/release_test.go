@@ -59,7 +59,8 @@ func buildOld(t *testing.T, release, source string) string {
 	return filepath.Join(folder, "program")
 }
 
-// A newRoom keeps its lines in entries, as examples/rooms did before turnsRelease. It also emits them, and sets a reminder with a name.
+// A newRoom keeps its lines in entries, as examples/rooms did before release a6802420. It also emits them, and sets
+// a named reminder.
 type newRoom struct {
 	roomapi.RoomServer
 	roomapi.Recipe

@@ -27,7 +27,7 @@ type endedInstance struct{ dormant.Instance }
 
 func (endedInstance) Expire() {}
 
-// TestWhileClosedCancelsMethods closes an object whose server shuts down at once. The methods that outlast it must still fail.
+// TestWhileClosedCancelsMethods checks that running methods are canceled even if the activation ends before Discard returns.
 func TestWhileClosedCancelsMethods(t *testing.T) {
 	o := &Object{Lease: lease.New(nil, nil), Updating: lock.New()}
 	defer o.Lease.Lose()

@@ -51,8 +51,8 @@ func (r *Response) forget() (goesOn bool) {
 	return true
 }
 
-// delayFinish keeps q open if the Return msg may be an early one. The call then still waits at the peer, and only the
-// Finish of its original caller tells whether it must begin.
+// delayFinish keeps q open if msg may be an early return, which means that the call is still queued at the peer. The original
+// caller's Finish may yet set LetBegin, and this vat can only pass that on in its own Finish.
 func (q *question) delayFinish(msg *rpc.Message) {
 	early := q.s.vat.cfg.EarlyReturns
 	if len(early) == 0 || q.response == nil {

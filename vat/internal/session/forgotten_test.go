@@ -50,8 +50,8 @@ func TestForgottenCallReturnsEarly(t *testing.T) {
 	}
 }
 
-// TestFinishAfterEarlyReturn has a vat proxy a call whose callee returns it early, before the caller's Finish asks that it begin.
-// That request must reach the callee, also if the results come from a third vat, before or after the Return that names it.
+// TestFinishAfterEarlyReturn checks that a proxy passes its caller's LetBegin on to a callee that has already returned early.
+// The callee may be a third vat, whose results arrive before or after the Return that names it.
 func TestFinishAfterEarlyReturn(t *testing.T) {
 	promises := func(id uint32) *rpc.Message {
 		caps := []rpc.Descriptor{{Kind: rpc.SenderPromise, ID: 1}}
