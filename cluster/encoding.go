@@ -1,7 +1,5 @@
 package cluster
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
 	"cmp"
 	"crypto/ed25519"

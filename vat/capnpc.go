@@ -30,13 +30,11 @@ func FromClient[C ref.Kind](v *Vat, c capnp.Client) C { return engine.ClientAs[C
 // ReadStruct sets x to a copy of from. from is a capnpc-go struct, and x points to a zero vatgen struct for the same
 // schema. v may be nil if the struct has no references.
 func ReadStruct[S ~capnp.StructKind](v *Vat, from S, x ref.Struct) error {
-	//lint:ignore SA1019 It is deprecated for programs, in favor of this function.
 	return ref.ReadStruct(v.engine(), capnp.Struct(from), x)
 }
 
 // WriteStruct copies x to a capnpc-go struct. It is the reverse of ReadStruct.
 func WriteStruct[S ~capnp.StructKind](v *Vat, x ref.Struct, to S) error {
-	//lint:ignore SA1019 It is deprecated for programs, in favor of this function.
 	return ref.WriteStruct(v.engine(), x, capnp.Struct(to))
 }
 

@@ -1,7 +1,5 @@
 package vat_test
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
 	"log/slog"
 	"strings"

@@ -135,7 +135,7 @@ func (p *project) lower() string {
 
 func (p *project) upper() string {
 	for {
-		name := pick(p, "", "", "", "", "New") + strings.Title(p.lower()) //lint:ignore SA1019 The names are ASCII.
+		name := pick(p, "", "", "", "", "New") + strings.Title(p.lower())
 		if !builtinType.MatchString(name) {
 			return name
 		}

@@ -1,7 +1,5 @@
 package stop_test
 
-//lint:file-ignore SA1019 This file tests deprecated names.
-
 import (
 	"context"
 	"sync/atomic"

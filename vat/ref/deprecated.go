@@ -1,7 +1,5 @@
 package ref
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 // Earlier versions exported the names in this file for package vat. They stay because programs may use them, and can go with the next
 // incompatible release. Nothing else in this package needs them. Where a function takes an engine, programs pass nil.
 

@@ -1,7 +1,5 @@
 package driver
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
 	"context"
 

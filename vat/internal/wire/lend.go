@@ -1,7 +1,5 @@
 package wire
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
