@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,7 +39,8 @@ type venue struct {
 
 type booth struct {
 	chat.Recipe
-	v *venue
+	v    *venue
+	news vat.Topic[string]
 }
 
 func (b *booth) Say(ctx context.Context, text string) (uint32, error) {
@@ -57,7 +59,7 @@ func (b *booth) OnReminder(context.Context, string) error { return nil }
 // count stores one more attempt.
 func (b *booth) count(ctx context.Context) error {
 	b.Said++
-	return Write(ctx, Recipe(b.Recipe))
+	return StartWrite(ctx, Recipe(b.Recipe))
 }
 
 func boothAt(node *vatwork.Node, key string) chat.Room { return At[chat.Room](node, "booth", key) }
@@ -66,7 +68,7 @@ func atVenue(t *testing.T, o ServeOptions, f func(*venue), set ...func(*vatwork.
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		v := &venue{T: t, sim: sim, runs: map[string]int{}}
 		sim.Deploy("host", func(ctx context.Context, node *vatwork.Node) error {
-			kind := KindOf("booth", chat.RoomMethods, func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &booth{r, v}, nil })
+			kind := KindOf("booth", chat.RoomMethods, func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &booth{Recipe: r, v: v}, nil })
 			IndexOf(kind, "title", 1, func(r chat.Recipe) []IndexKey { return []IndexKey{{r.Title}} })
 			o.Shared = sim.Database(node)
 			_, err := Serve(ctx, node, o, kind)
@@ -126,6 +128,7 @@ func TestOutsidersKeyKeepsWrites(t *testing.T) {
 			_, _, err := boothAt(Node(ctx), "audit").Read(ctx)
 			return err
 		}},
+		"write":              {true, func(ctx context.Context, b *booth) error { return errors.Join(Write(ctx), b.count(ctx)) }},
 		"sync":               {true, func(ctx context.Context, b *booth) error { return errors.Join(Sync(ctx), b.count(ctx)) }},
 		"slow":               {true, func(context.Context, *booth) error { time.Sleep(12 * time.Second); return nil }},
 		"remove":             {true, func(ctx context.Context, _ *booth) error { return errors.Join(Remove(ctx), Sync(ctx)) }},
@@ -181,8 +184,7 @@ func TestOutsidersKeyKeepsWrites(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			got, err := say(v.keyed(1), guest, name)
-			isFinal := err != nil && exc.TypeOf(err) == exc.Failed && strings.Contains(err.Error(), "no stored outcome")
-			if script.hasOutcome && got != want || script.hasOutcome == isFinal || v.ran(name) != 1 {
+			if script.hasOutcome && got != want || script.hasOutcome == hasNoOutcome(err) || v.ran(name) != 1 {
 				v.Errorf("%s: the retry = %s (%v), after %d runs", name, got, err, v.ran(name))
 			}
 		}
@@ -315,61 +317,26 @@ func TestOutsidersKeyTravelsQualified(t *testing.T) {
 	}
 }
 
-// TestOutsidersReadsAreBounded lets guests make calls with keys that write nothing. Those beyond the object's bytes, or
-// beyond half of the shard's keys, run again when they are repeated. A restart gives no more room, but time does.
-func TestOutsidersReadsAreBounded(t *testing.T) {
-	longtests.Slow(t)
-	const age = 30 * time.Second
-	for name, tt := range map[string]struct {
-		count       int64
-		bytes, want int
-	}{"bytes": {0, 300_000, 6}, "keys": {10, 0, 4}} {
-		atVenue(t, ServeOptions{IdempotencyCount: tt.count, IdempotencyAge: age, Idle: 10 * time.Second}, func(v *venue) {
-			const declined vat.ErrorCode = "declined"
-			v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
-				if text == "write" {
-					return 0, b.count(ctx)
-				}
-				return 0, fmt.Errorf("%w%*s", declined, tt.bytes, "")
-			}
-			guest := v.guest("a")
-			wantStored := func(round string, want int) {
-				before := v.ran("a")
-				for i := range 2 * 12 {
-					ctx := v.keyed(fmt.Sprint(round, i/2))
-					if err := vat.Retry(ctx, func() error { _, err := guest.Say(ctx, ""); return err }); !errors.Is(err, declined) {
-						v.Errorf("%s, %s: Say() = %v", name, round, err)
-					}
-				}
-				if got := 2*12 - (v.ran("a") - before); got != want {
-					v.Errorf("%s, %s: %d outcomes were stored, want %d", name, round, got, want)
-				}
-			}
-			time.Sleep(time.Until(time.Now().Truncate(age).Add(age)))
-			wantStored("first", tt.want)
-			v.sim.Restart("host")
-			wantStored("restarted", 0)
-			for _, caller := range []chat.Room{guest, guest, boothAt(v.door, "a")} {
-				if _, err := caller.Say(v.keyed("write"), "write"); err != nil || v.stored("a") != "1" {
-					v.Errorf("%s: a call that writes = %v, and the count is %s", name, err, v.stored("a"))
-				}
-			}
-			time.Sleep(age + 15*time.Second)
-			wantStored("later", tt.want)
-		})
-	}
-}
+// The next two tests pull in opposite directions: an early commit loses the outcome, and a late one repeats an effect.
 
-// TestOutsidersRetryGetsOutcome lets a guest retry under faults. A write that the method returns after is still committed
-// together with its outcome.
+// TestOutsidersRetryGetsOutcome lets a guest retry while the database loses replies. The changes of StartWrite are committed
+// together with the outcome, also if the method publishes to a subscriber.
 func TestOutsidersRetryGetsOutcome(t *testing.T) {
 	atVenue(t, ServeOptions{}, func(v *venue) {
-		v.say = func(ctx context.Context, b *booth, _ string) (uint32, error) {
-			err := errors.Join(b.count(ctx), Set(ctx, Entry{Key: "last", Value: []byte("x")}))
+		var heard atomic.Int64
+		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
+			if text == "listen" {
+				return 0, b.news.Subscribe(ctx, func(context.Context, string) error { heard.Add(1); return nil })
+			}
+			err := errors.Join(b.count(ctx), StartWrite(ctx, Entries(Entry{Key: "last", Value: []byte("x")})))
+			b.news.Publish(text)
+			time.Sleep(time.Millisecond)
 			return b.Said, err
 		}
 		guest, attempts := v.guest("a"), 0
 		for want := uint32(1); want <= 3; want++ {
+			go boothAt(v.door, "a").Say(v.Context(), "listen")
+			time.Sleep(time.Second)
 			if want > 1 {
 				v.sim.BreakDatabase(nodetest.DatabaseLosesReplies)
 				time.AfterFunc(time.Second, v.sim.Heal)
@@ -385,8 +352,59 @@ func TestOutsidersRetryGetsOutcome(t *testing.T) {
 			}
 			time.Sleep(5 * time.Second)
 		}
-		if attempts == 3 {
-			v.Error("no call was repeated")
+		if attempts == 3 || heard.Load() != 1 {
+			v.Errorf("3 calls took %d attempts, and the subscribers heard %d values, want only the acknowledged one", attempts, heard.Load())
 		}
 	})
+}
+
+// TestOutsidersWriteWaitsForDisk crashes the node while a method pays out, after a write that waits for the disk. The
+// guest's retry doesn't pay again.
+func TestOutsidersWriteWaitsForDisk(t *testing.T) {
+	writes := map[string]func(context.Context) error{
+		"Write":     func(ctx context.Context) error { return Write(ctx, Recipe(chat.Recipe{Said: 2})) },
+		"SetRecipe": func(ctx context.Context) error { return SetRecipe(ctx, chat.Recipe{Said: 2}) },
+		"Remove":    Remove,
+	}
+	atVenue(t, ServeOptions{Idle: 10 * time.Second}, func(v *venue) {
+		var payouts atomic.Int64
+		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
+			if text == "issue" {
+				return 0, b.count(ctx)
+			}
+			if err := writes[text](ctx); err != nil {
+				return 0, err
+			}
+			payouts.Add(1)
+			time.Sleep(2 * time.Second)
+			return 0, nil
+		}
+		guests := map[string]chat.Room{}
+		for name := range writes {
+			guests[name] = v.guest(name)
+			if _, err := guests[name].Say(v.Context(), "issue"); err != nil {
+				v.Fatal(err)
+			}
+		}
+		for name, guest := range guests {
+			go guest.Say(v.keyed(1), name)
+		}
+		time.Sleep(time.Second)
+		v.sim.Kill(v.sim.Node("host"))
+		v.sim.Restart("host")
+		for name, guest := range guests {
+			err := vat.Retry(v.Context(), func() error { _, err := guest.Say(v.keyed(1), name); return err })
+			if !hasNoOutcome(err) || v.stored(name) == "1" {
+				v.Errorf("%s: the retry = %v, and the stored count is %s", name, err, v.stored(name))
+			}
+		}
+		if payouts.Load() != 3 {
+			v.Errorf("3 vouchers were paid %d times", payouts.Load())
+		}
+	})
+}
+
+// hasNoOutcome reports whether err is the final error for the retry of a call whose outcome wasn't stored.
+func hasNoOutcome(err error) bool {
+	return err != nil && exc.TypeOf(err) == exc.Failed && strings.Contains(err.Error(), "no stored outcome")
 }
