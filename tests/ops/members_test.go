@@ -34,6 +34,24 @@ func TestHealingAmongDeadMembers(t *testing.T) {
 	})
 }
 
+// A member that has failed stops counting in the metric, so that its alert ends. It stays listed, so that it can be expelled by name.
+func TestFailedMemberNextDay(t *testing.T) {
+	longtests.Slow(t)
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		front := sim.Start("front", withMetrics)
+		sim.Kill(sim.Start("laptop"))
+		for _, want := range []float64{1, 0} {
+			time.Sleep(6*time.Hour + time.Minute)
+			if n := scrape(t, front)["vatwork_cluster_members state="+cluster.Failed.String()]; n != want {
+				t.Errorf("%v members count as failed, want %v", n, want)
+			}
+		}
+		if members := front.Member().Members(); len(members) != 2 || members[1].Name != "laptop" || members[1].State != cluster.Failed {
+			t.Errorf("the members are %v, want the laptop as failed", members)
+		}
+	})
+}
+
 // After a long split, neither half counts the other one as failed. A file's owner is still known, and the halves merge.
 func TestLongSplit(t *testing.T) {
 	longtests.Only(t)
