@@ -76,8 +76,8 @@
 // the recipient connects to that vat directly, using an address from its Directory or from the introducer. Only the
 // named recipient can accept a handoff. A reference's Resolve method waits until its handoff is complete.
 //
-// If the host is unreachable or refuses the recipient, calls are proxied through the introducer, in order. After a dial
-// timeout (Limits.Dial) or a refused handoff, handoffs avoid that host for Limits.Unreached. If the session with the host
+// If the host is unreachable or refuses the recipient, calls are proxied through the introducer, in order. If a handoff's
+// dial times out (Limits.Dial) or is refused, later ones avoid that host for Limits.Unreached. If the session with the host
 // is lost during a handoff, the reference breaks, and calls in flight fail as disconnected. [Vat.Handoffs] counts these
 // outcomes.
 //
