@@ -103,3 +103,17 @@ interface Shelf $Go.name("bookShelf") {
 interface Shop { interface Desk {} }
 interface ShopDesk {}
 # In Go, one of them is a ShopDesk_.
+
+struct Tree { children @0 :List(Tree); }
+
+interface Archive {
+  # Takes and returns large values.
+  numbers @0 (count :UInt32) -> (name :Text, values :List(UInt8));
+  text @1 (length :UInt32) -> (text :Text);
+  count @2 (text :Text, values :List(UInt8), shapes :List(Shape), readers :List(Reader)) -> (count :UInt32);
+  # Returns the sum of the lengths.
+  hold @3 (text :Text, values :List(UInt8), shapes :List(Shape), readers :List(Reader)) -> (text :Text);
+  # Returns text once the test allows it.
+  tree @4 (tree :Tree) -> (tree :Tree);
+  shape @5 Shape -> Shape;
+}
