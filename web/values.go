@@ -24,22 +24,34 @@ var undefined, _ = jsontree.Parse([]byte(`["undefined"]`), maxDepth)
 func readParams(d *dynamic.Reader, m *method, to capnp.Struct, arguments value) error {
 	fields, n := m.params.Node.Fields, arguments.Len()
 	if m.params.Node.IsNamed {
-		if n != 1 {
+		if n == 0 || hasExtra(arguments, 1) {
 			return fmt.Errorf("%s takes an object with its parameters, not %d arguments", m.MethodName, n)
 		}
 		return d.Struct(m.params, to, arguments.First())
 	}
-	if n > len(fields) {
+	if hasExtra(arguments, len(fields)) {
 		return fmt.Errorf("%s takes %d arguments, not %d", m.MethodName, len(fields), n)
 	}
 	x := arguments.First()
-	for i := range n {
+	for i := range min(n, len(fields)) {
 		if err := d.Field(&fields[i], m.params, to, x); err != nil {
 			return fmt.Errorf("%s: %w", fields[i].Key, err)
 		}
 		x = x.Next()
 	}
 	return nil
+}
+
+// hasExtra reports whether an argument after the first n has a value. Empty ones may be parameters of a newer schema.
+func hasExtra(arguments value, n int) bool {
+	x := arguments.First()
+	for i := range arguments.Len() {
+		if i >= n && !dynamic.IsEmpty(x) {
+			return true
+		}
+		x = x.Next()
+	}
+	return false
 }
 
 // An encoder converts a message into Cap'n Web's JSON.

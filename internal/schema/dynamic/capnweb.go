@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
@@ -148,11 +149,48 @@ func (capnWeb) readFields(r *Reader, t *Type, to capnp.Struct, object jsontree.V
 	if err := choose(to, t.Node, chosen, null, ""); err != nil || properties.left == 0 {
 		return err
 	}
-	var known []string
-	for _, f := range t.Node.Fields {
-		known = append(known, f.Key, f.Name)
+	return checkKeys(t.Node, object, len(chosen)+len(null) > 0)
+}
+
+// checkKeys returns an error if ignoring the object's unknown keys could lose data. A page passes the fields of a newer schema
+// back with empty values if it has read them through an upgraded node, so those are ignored. But in a union without a known
+// member, even an empty value may select a newer one.
+func checkKeys(n *Node, object jsontree.Value, hasMember bool) error {
+	for key := range object.Keys() {
+		v := key.Next()
+		if v.IsExpression("undefined") || (hasMember || !n.hasUnion) && IsEmpty(v) ||
+			slices.ContainsFunc(n.Fields, func(f Field) bool { return key.Equals(f.Key) || key.Equals(f.Name) }) {
+			continue
+		}
+		var known []string
+		for _, f := range n.Fields {
+			known = append(known, f.Key, f.Name)
+		}
+		return unknownField(key, known)
 	}
-	return checkKeys(object, known)
+	return nil
+}
+
+// IsEmpty reports whether a page's value is null, undefined, false, zero or of length zero, or an object of such values.
+// An object with a null in it is not empty, because that is how a union selects a Void member.
+func IsEmpty(v jsontree.Value) bool {
+	switch {
+	case v.Is('{'):
+		for key := range v.Keys() {
+			if x := key.Next(); x.Is('n') || !IsEmpty(x) {
+				return false
+			}
+		}
+		return true
+	case v.IsArray():
+		return v.First().Len() == 0
+	case v.IsExpression("bytes"):
+		return v.Len() >= 2 && v.Element(1).Equals("")
+	case v.IsNothing(), v.Is('f'), v.Equals(""):
+		return true
+	}
+	x, err := strconv.ParseFloat(capnWeb{}.number(v), 64)
+	return err == nil && x == 0
 }
 
 // A cursor finds the values of an object. It is fast if they have the order of the schema, as most have.

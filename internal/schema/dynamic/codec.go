@@ -38,11 +38,12 @@ type Node struct {
 	isLoaded atomic.Bool
 	names    []string // of an enum
 
-	IsNamed bool // in the schema: it is not a list in parentheses
-	Size    capnp.ObjectSize
-	Fields  []Field
-	tag     types.Tag
-	union   discriminator // of the union, in JSON
+	IsNamed  bool // in the schema: it is not a list in parentheses
+	Size     capnp.ObjectSize
+	Fields   []Field
+	hasUnion bool
+	tag      types.Tag
+	union    discriminator // of the union, in JSON
 }
 
 // A Field is a field of a struct.
@@ -135,6 +136,7 @@ func (n *Node) readStruct() {
 	fields := make([]Field, len(l.Fields))
 	for i, f := range l.Fields {
 		fields[i] = Field{Field: f, typ: c.typeOf(f.Type)}
+		n.hasUnion = n.hasUnion || f.IsMember()
 	}
 	n.Fields = c.dialect.adapt(n, fields)
 }

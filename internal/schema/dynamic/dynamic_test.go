@@ -146,3 +146,21 @@ func TestStreamResult(t *testing.T) {
 		t.Errorf("Capability() = %v, want an error that says that there are no fields", err)
 	}
 }
+
+// TestUnknownMember prints a union whose member only a newer schema has. The JSON has a mark, and can't be passed back.
+func TestUnknownMember(t *testing.T) {
+	s := load(t, schema.RegisterSchema)
+	_, seg := capnp.NewSingleSegmentMessage(nil)
+	from, err := schema.NewRootValue(seg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	capnp.Struct(from).SetUint16(0, 99)
+	text, err := s.Results(Method{Results: types.Branded{ID: schema.Value_TypeID}}, capnp.Struct(from))
+	if want := `{"$unknown": 99}`; err != nil || string(text) != want {
+		t.Errorf("got %s, %v, want %s", text, err, want)
+	}
+	if _, err := placeNew(s, schema.Value_TypeID, string(text)); err == nil || !strings.Contains(err.Error(), "member 99 of a newer schema") {
+		t.Errorf("passing it back: %v, want an error", err)
+	}
+}

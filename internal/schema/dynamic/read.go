@@ -45,25 +45,23 @@ func (r *Reader) fields(t *Type, to capnp.Struct, v jsontree.Value) error {
 	return r.dialect.readFields(r, t, to, v)
 }
 
-// checkKeys returns an error if an object has a key that is not known.
-func checkKeys(object jsontree.Value, known []string) error {
-	key := object.First()
-	for range object.Len() / 2 {
-		if name := key.Text(); !slices.Contains(known, name) {
-			var all []string
-			for _, other := range known {
-				if !slices.Contains(all, other) { // Several members of a union can have the same key.
-					all = append(all, other)
-				}
-			}
-			if len(all) == 0 {
-				return key.Blame(fmt.Errorf("there is no field %q: there are none", name))
-			}
-			return key.Blame(fmt.Errorf("there is no field %q%s: there is %s", name, Nearest(name, all), strings.Join(all, ", ")))
-		}
-		key = key.Next().Next()
+// unknownField returns the error for a key that is not among the known ones.
+func unknownField(key jsontree.Value, known []string) error {
+	name := key.Text()
+	if strings.HasSuffix(name, unknownKey) {
+		return key.Blame(fmt.Errorf("the union has member %.10s of a newer schema, which can't be written because its value wasn't read",
+			key.Next().Raw()))
 	}
-	return nil
+	var all []string
+	for _, other := range known {
+		if !slices.Contains(all, other) { // Several members of a union can have the same key.
+			all = append(all, other)
+		}
+	}
+	if len(all) == 0 {
+		return key.Blame(fmt.Errorf("there is no field %.100q: there are none", name))
+	}
+	return key.Blame(fmt.Errorf("there is no field %.100q%s: there is %s", name, Nearest(name, all), strings.Join(all, ", ")))
 }
 
 // isNull reports whether v is null where the schema has an object. Many programs write that for every member of a union that is not chosen.

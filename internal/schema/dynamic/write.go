@@ -73,9 +73,10 @@ func (w *Writer) members(t *Type, prefix string, from capnp.Struct) error {
 	if w.structs += 1 + len(t.Brand)/8; w.structs > maxStructs { // Many type arguments make each field slow.
 		return fmt.Errorf("the value has more than %d structs", maxStructs)
 	}
-	chosen := n.tag.Get(from)
+	chosen, isKnown := n.tag.Get(from), !n.hasUnion
 	for i := range n.Fields {
 		f := &n.Fields[i]
+		isKnown = isKnown || f.IsMember() && f.Member == chosen
 		if f.IsMember() && f.Member != chosen || w.omits(f, from) {
 			continue
 		}
@@ -99,9 +100,17 @@ func (w *Writer) members(t *Type, prefix string, from capnp.Struct) error {
 			return fmt.Errorf("%s: %w", f.Name, err)
 		}
 	}
+	if !isKnown {
+		w.key(prefix + unknownKey)
+		w.Text = strconv.AppendUint(w.Text, uint64(chosen), 10)
+	}
 	w.depth--
 	return nil
 }
+
+// unknownKey marks a union whose member only a newer schema has, and holds the member's number. Without it, the object would
+// stand for the union's first member when it is read again. No field of a schema can have this name.
+const unknownKey = "$unknown"
 
 // omits reports whether f is left out.
 func (w *Writer) omits(f *Field, from capnp.Struct) bool {

@@ -2,6 +2,7 @@ package jsontree
 
 import (
 	"bytes"
+	"iter"
 	"slices"
 	"sort"
 	"strconv"
@@ -101,14 +102,21 @@ func (v Value) Element(i int) Value {
 	return x
 }
 
+// Keys returns the keys of an object. Next leads from a key to its value.
+func (v Value) Keys() iter.Seq[Value] {
+	return func(yield func(Value) bool) {
+		for key, end := v.First(), v.Next(); key.IsBefore(end) && yield(key); {
+			key = key.Next().Next()
+		}
+	}
+}
+
 // Member returns the last member of an object with a name.
 func (v Value) Member(name string) (member Value, found bool) {
-	key := v.First()
-	for range v.Len() / 2 {
+	for key := range v.Keys() {
 		if key.Equals(name) {
 			member, found = key.Next(), true
 		}
-		key = key.Next().Next()
 	}
 	return member, found
 }

@@ -279,5 +279,5 @@ export interface Lamp extends RpcTarget {
 /** Can take the place of Lamp. */
 export type LampFunc = (on: boolean) => boolean | Promise<boolean>
 
-/** Exactly one of the members. */
-type OneOf<T> = { [K in keyof T]: Pick<T, K> & { [Other in Exclude<keyof T, K>]?: undefined } }[keyof T]
+/** Exactly one of the members. If only a newer schema has the member, none is set, and $unknown is its number. */
+type OneOf<T> = { [K in keyof T]: Pick<T, K> & { [Other in Exclude<keyof T, K>]?: undefined } & { $unknown?: number } }[keyof T]

@@ -57,6 +57,8 @@ if (shape.circle !== undefined) {
 } else if (shape.polygon !== undefined) {
   const points: number[] = shape.polygon
 }
+const newer: number | undefined = shape.$unknown
+await shop.draw(shape)
 await shop.draw({})
 await shop.draw({ point: null, fill: { pattern: { scale: 2 } } })
 // @ts-expect-error

@@ -12,8 +12,8 @@ import (
 )
 
 // oneOf is the TypeScript helper for unions.
-const oneOf = `/** Exactly one of the members. */
-type OneOf<T> = { [K in keyof T]: Pick<T, K> & { [Other in Exclude<keyof T, K>]?: undefined } }[keyof T]
+const oneOf = `/** Exactly one of the members. If only a newer schema has the member, none is set, and $unknown is its number. */
+type OneOf<T> = { [K in keyof T]: Pick<T, K> & { [Other in Exclude<keyof T, K>]?: undefined } & { $unknown?: number } }[keyof T]
 `
 
 // declare returns the declaration of a type.
