@@ -34,11 +34,18 @@ func TestLookupByKey(t *testing.T) {
 	}{
 		{"room/plans", "room/plans  live   host", exitOK},
 		{"rom/plans", `no node serves durable objects of the kind "rom" (the kinds are: room), and nothing is published under the name "rom/plans"`, exitNotFound},
-		{"room", `nothing is published under the name "room"`, exitNotFound},
+		{"room", `nothing is published under the name "room", which is a kind of durable object: add a key, as in room/KEY`, exitNotFound},
+		{"hall", `nothing is published under the name "hall": vatnode names lists all names`, exitNotFound},
 	} {
-		var out bytes.Buffer
-		if code := execute(t.Context(), []string{"lookup", test.name, "--data", data}, &out, &out); code != test.code || !strings.Contains(out.String(), test.says) {
-			t.Errorf("vatnode lookup %s: exit code %d, want %d, saying %q:\n%s", test.name, code, test.code, test.says, &out)
+		commands := [][]string{{"lookup", test.name}}
+		if test.name == "room" {
+			commands = append(commands, []string{"call", test.name, "say"}, []string{"describe", test.name})
+		}
+		for _, args := range commands {
+			var out bytes.Buffer
+			if code := execute(t.Context(), append(args, "--data", data), &out, &out); code != test.code || !strings.Contains(out.String(), test.says) {
+				t.Errorf("vatnode %s: exit code %d, want %d, saying %q:\n%s", args, code, test.code, test.says, &out)
+			}
 		}
 	}
 }
