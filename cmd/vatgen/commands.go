@@ -21,7 +21,9 @@ import (
 )
 
 // commands are the words that can follow "vatgen".
-var commands = map[string]func(args []string, in io.Reader, out io.Writer) error{"id": printID, "fmt": format, "compile": compile}
+var commands = map[string]func(args []string, in io.Reader, out io.Writer) error{
+	"init": initProgram, "id": printID, "fmt": format, "compile": compile,
+}
 
 func printID(args []string, _ io.Reader, out io.Writer) error {
 	if len(args) > 0 {

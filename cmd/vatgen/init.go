@@ -1,0 +1,68 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
+	"github.com/vatwork/vatwork/cmd/vatgen/internal/starter"
+)
+
+// nextSteps has only commands that are the same in Unix shells, PowerShell and cmd.exe.
+const nextSteps = `
+Start a node%s. The first build takes a minute or two:
+
+	go run .
+
+Call a counter from a second terminal, in the same directory:
+
+	go tool vatnode call counter/visits increment --data data/one
+
+Stop the node with Ctrl+C, start it again, and repeat the call: the count continues.
+Then edit counter.capnp and counter.go, and test a failover in a simulated cluster:
+
+	go generate
+	go test
+
+With --postgres ADDRESS, and its own --name and --data for each node, the same program runs as a cluster.
+`
+
+// initProgram writes a new program, and prints the commands to run it.
+func initProgram(args []string, _ io.Reader, out io.Writer) error {
+	flags := flag.NewFlagSet("vatgen init", flag.ExitOnError)
+	flags.Usage = func() {
+		fmt.Fprintln(flags.Output(), "usage: vatgen init [DIR]\nWrites a program with a durable counter into DIR or the current directory, and creates a module if needed.")
+	}
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	if flags.NArg() > 1 {
+		return errors.New(`init takes one directory, as in "vatgen init counter"`)
+	}
+	dir := filepath.Clean(cmp.Or(flags.Arg(0), "."))
+	if err := starter.Check(dir); err != nil {
+		return err
+	}
+	vatwork, err := starter.FindVatwork()
+	if err != nil {
+		return err
+	}
+	created, err := starter.Write(dir, vatwork, func(schema string) error { return generate([]string{schema}, source.Options{}, false) })
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(out, "Wrote", strings.Join(created, ", "))
+	err = starter.Tidy(dir, os.Stderr)
+	where := ""
+	if dir != "." {
+		where = " in " + dir
+	}
+	fmt.Fprintf(out, nextSteps, where)
+	return err
+}
