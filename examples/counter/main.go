@@ -1,4 +1,4 @@
-// Command counter runs one of the tutorial's three nodes: carol, bob or alice.
+// Command counter runs one of three nodes: carol hosts an actor, bob hands it out, and alice calls it. Start them in that order.
 package main
 
 import (

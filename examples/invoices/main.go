@@ -1,4 +1,4 @@
-// Command invoices runs a node of the tutorial's second part. Invoices charge accounts when they are due.
+// Command invoices runs a node with two kinds of durable object. Invoices charge accounts when they are due.
 package main
 
 import (

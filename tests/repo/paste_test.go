@@ -12,6 +12,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,7 +21,7 @@ import (
 // A fence is a fenced block of a document, with its language.
 type fence struct {
 	language, text string
-	saveAs         string // the file that the reader saves the block to, by a comment before it
+	action, file   string // by a comment before the block: the reader has to "save as", "append to" or "apply to" a file
 }
 
 // A chapter is the text under a heading of the second level. Its blocks share a shell.
@@ -30,7 +31,7 @@ type chapter struct {
 }
 
 var (
-	fenceOrHeading = regexp.MustCompile("(?ms)^## ([^\n]+)$|(?:^<!-- save as: ([^ ]+) -->\n)?(?:^<!-- [^\n]+ -->\n)?^```([a-z]*)\n(.*?)^```$")
+	fenceOrHeading = regexp.MustCompile("(?ms)^## ([^\n]+)$|(?:^<!-- (save as|append to|apply to): ([^ ]+) -->\n)?(?:^<!-- [^\n]+ -->\n)?^```([a-z]*)\n(.*?)^```$")
 	hexNonce       = regexp.MustCompile(`[0-9a-f]{4}…`)
 )
 
@@ -46,7 +47,7 @@ func chapters(document string) []chapter {
 			continue
 		}
 		last := &all[len(all)-1]
-		last.fences = append(last.fences, fence{saveAs: m[2], language: m[3], text: m[4]})
+		last.fences = append(last.fences, fence{action: m[2], file: m[3], language: m[4], text: m[5]})
 	}
 	var found []chapter
 	for _, c := range all {
@@ -63,8 +64,12 @@ func (c chapter) script() string {
 	commands := false
 	for _, f := range c.fences {
 		switch {
-		case f.saveAs != "":
-			fmt.Fprintf(&b, "cat >%s <<'END OF FILE'\n%sEND OF FILE\n", f.saveAs, f.text)
+		case f.action == "save as":
+			fmt.Fprintf(&b, "cat >%s <<'END OF FILE'\n%sEND OF FILE\n", f.file, f.text)
+		case f.action == "append to":
+			fmt.Fprintf(&b, "cat >>%s <<'END OF FILE'\n\n%sEND OF FILE\n", f.file, f.text)
+		case f.action == "apply to":
+			fmt.Fprintf(&b, "replace_in %s %s %s\n", f.file, sideOf(f.text, '-'), sideOf(f.text, '+'))
 		case f.language == "sh":
 			commands = true
 			b.WriteString(strings.ReplaceAll(f.text, allTests, "\n"))
@@ -74,6 +79,17 @@ func (c chapter) script() string {
 		return ""
 	}
 	return b.String()
+}
+
+// sideOf returns the old or the new text of a diff, quoted for the shell.
+func sideOf(diff string, sign byte) string {
+	text := ""
+	for line := range strings.Lines(diff) {
+		if line[0] == sign || line[0] == ' ' {
+			text += line[1:]
+		}
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // shown returns the lines that c shows as output: text, or a diagram, in the block behind the commands.
@@ -125,6 +141,8 @@ func TestCommands(t *testing.T) {
 	env := append(published(t, root), "HOME="+home, "XDG_CONFIG_HOME="+home+"/.config", "GOBIN="+home+"/go/bin")
 	t.Run("README.md", func(t *testing.T) { pasteAll(t, read(t, root, "README.md"), home, env) })
 	clone := filepath.Join(home, path.Base(module))
+	t.Run("vatgen init", func(t *testing.T) { followInit(t, read(t, root, "README.md"), clone, env) })
+	t.Run("vatgen init without a clone", func(t *testing.T) { initPublished(t, home, env) })
 	for _, page := range documents(t) {
 		name, isInDocs := strings.CutPrefix(page, "docs/")
 		if !isInDocs {
@@ -136,28 +154,55 @@ func TestCommands(t *testing.T) {
 				t.Skip("has no commands")
 			}
 			// The clone always has the same path, because Go would recompile everything for another path.
-			if printed, err := pasteInto(t, home, "[ -d "+clone+" ] || git clone -q https://"+module+"\ngit -C "+clone+" clean -fdxq\n", env); err != nil {
-				t.Fatalf("no clone: %v\n%s", err, printed)
+			cleanClone(t, clone, env)
+			if document := read(t, root, page); strings.Contains(document, "./cmd/vatgen init") {
+				pasteAll(t, document, clone, inWorkspace(clone, env))
+			} else {
+				pasteAll(t, document, clone, env)
 			}
-			pasteAll(t, read(t, root, "docs/"+name), clone, env)
 		})
 	}
+}
+
+// cleanClone clones the repository, or undoes all changes to its clone.
+func cleanClone(t *testing.T, clone string, env []string) {
+	t.Helper()
+	mustPaste(t, filepath.Dir(clone), fmt.Sprintf("[ -d %[1]s ] || git clone -q https://%s\ncd %[1]s\ngit checkout -q .\ngit clean -fdxq\n", clone, module), env)
+}
+
+// inWorkspace lets a program from "vatgen init" join the clone's workspace. With -trimpath, Go would otherwise compile Vatwork
+// again, as a dependency.
+func inWorkspace(clone string, env []string) []string {
+	return append(slices.Clip(env), "GOWORK="+filepath.Join(clone, "go.work"))
+}
+
+// mustPaste is pasteInto for commands that must succeed.
+func mustPaste(t *testing.T, folder, script string, env []string) string {
+	t.Helper()
+	printed, err := pasteInto(t, folder, script, env)
+	if err != nil {
+		t.Fatalf("the commands fail: %v\n%s", err, printed)
+	}
+	return printed
 }
 
 // pasteAll pastes the commands of each chapter of a document, and compares what they print with what the document shows.
 func pasteAll(t *testing.T, document, folder string, env []string) {
 	for _, c := range chapters(document) {
 		t.Run(c.heading, func(t *testing.T) {
-			printed, err := pasteInto(t, folder, c.script(), env)
-			if err != nil {
-				t.Fatalf("the commands fail: %v\n%s", err, printed)
-			}
+			printed := mustPaste(t, folder, c.script(), env)
 			if line := missing(c.shown(), printed); line != "" {
 				t.Errorf("the document shows this line, and the commands do not print it, or not in that order:\n%s\nThey print:\n%s", line, printed)
 			}
 		})
 	}
 }
+
+// prelude comes before all commands. "go tool" ignores the build flags in GOFLAGS, so in CI it would compile everything again.
+const prelude = `set -eE -o pipefail; trap 'echo "this command failed: $BASH_COMMAND"' ERR
+go() { if [[ $1 = tool ]]; then command go run "$(command go list tool | grep "/$2$")" "${@:3}"; else command go "$@"; fi; }
+replace_in() { local text=$(<"$1")$'\n'; [[ $text = *"$2"* ]] && printf %s "${text/"$2"/"$3"}" >"$1"; }
+`
 
 // pasteInto runs script in folder, as bash reads it from a terminal: line by line. The first command that fails ends it. Processes
 // that the commands leave behind are killed.
@@ -171,7 +216,7 @@ func pasteInto(t *testing.T, folder, script string, env []string) (string, error
 	defer output.Close()
 	cmd := exec.Command("bash")
 	cmd.Dir, cmd.Env = folder, env
-	cmd.Stdin = strings.NewReader("set -eE -o pipefail; trap 'echo \"this command failed: $BASH_COMMAND\"' ERR\n" + script)
+	cmd.Stdin = strings.NewReader(prelude + script)
 	cmd.Stdout, cmd.Stderr = output, output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
