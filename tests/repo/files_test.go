@@ -154,7 +154,7 @@ var privateKey = regexp.MustCompile(`(?m)^-----BEGIN [A-Z ]*PRIVATE KEY-----\r?$
 
 // topLevel lists what may stand in the root of the repository, apart from the root package's Go files, which TestRoot checks.
 var topLevel = strings.Fields(`
-	.ci .github .gitignore .goreleaser.yaml Dockerfile check go.mod go.sum go.work go.work.sum mkdocs.yml
+	.ci .github .gitignore .goreleaser.yaml Dockerfile check go.mod go.sum go.work go.work.sum mkdocs.yml staticcheck.conf
 	CHANGELOG.md CONTRIBUTING.md LICENSE README.md SECURITY.md
 	actors bench cluster cmd compiler docs examples internal nodetest saved settings tests transport vat web`)
 
