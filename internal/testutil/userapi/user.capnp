@@ -39,7 +39,11 @@ struct SessionState {
 }
 
 interface Digest {
-  start @0 (first :Int64);
+  schedule @0 (next :Int64);
+}
+
+struct DigestState {
+  next @0 :Int64;
 }
 
 interface Account {

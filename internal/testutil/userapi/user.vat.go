@@ -278,15 +278,15 @@ func (x *SessionState) WriteCapnp(w ref.Writer) {
 
 type Digest struct{ ref.Ref }
 
-func (x Digest) Start(ctx context.Context, first int64) error {
-	c := ref.Begin(ctx, x.Ref, &digest_start, capnp.ObjectSize{DataSize: 8}, 0)
-	c.Params().SetInt64(0, first)
+func (x Digest) Schedule(ctx context.Context, next int64) error {
+	c := ref.Begin(ctx, x.Ref, &digest_schedule, capnp.ObjectSize{DataSize: 8}, 0)
+	c.Params().SetInt64(0, next)
 	return ref.Run(c)
 }
 
 // DigestServer has the methods of an object.
 type DigestServer interface {
-	Start(ctx context.Context, first int64) error
+	Schedule(ctx context.Context, next int64) error
 }
 
 // NewDigest returns a reference to a new object, which runs its calls one at a time.
@@ -294,29 +294,43 @@ func NewDigest(s DigestServer) Digest {
 	return Digest{Ref: ref.New(DigestMethods(nil, s), s)}
 }
 
-// DigestFunc returns a new Digest that calls f for Start.
-func DigestFunc(f func(ctx context.Context, first int64) error) Digest {
+// DigestFunc returns a new Digest that calls f for Schedule.
+func DigestFunc(f func(ctx context.Context, next int64) error) Digest {
 	return NewDigest(digest_func(f))
 }
 
-type digest_func func(ctx context.Context, first int64) error
+type digest_func func(ctx context.Context, next int64) error
 
-func (f digest_func) Start(ctx context.Context, first int64) error {
-	return f(ctx, first)
+func (f digest_func) Schedule(ctx context.Context, next int64) error {
+	return f(ctx, next)
 }
 
 // DigestMethods adds the methods of s, for vat.Spawn and saved.KindOf.
 func DigestMethods(all []ref.Method, s DigestServer) []ref.Method {
 	return append(all,
-		ref.Handle(&digest_start, func(ctx context.Context, c *ref.Incoming) error {
+		ref.Handle(&digest_schedule, func(ctx context.Context, c *ref.Incoming) error {
 			p := c.Params()
-			first := p.Int64(0)
+			next := p.Int64(0)
 			if err := p.Err(); err != nil {
 				return err
 			}
-			return s.Start(ctx, first)
+			return s.Schedule(ctx, next)
 		}),
 	)
+}
+
+type DigestState struct {
+	Next int64
+}
+
+func (*DigestState) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8} }
+
+func (x *DigestState) ReadCapnp(r ref.Reader) {
+	x.Next = r.Int64(0)
+}
+
+func (x *DigestState) WriteCapnp(w ref.Writer) {
+	w.SetInt64(0, x.Next)
 }
 
 type Account struct{ ref.Ref }
@@ -492,7 +506,7 @@ var (
 	email_release   = capnp.Method{InterfaceID: 0xaff53fb749ce7c98, MethodID: 1, InterfaceName: "user.capnp:Email", MethodName: "release"}
 	eraser_erase    = capnp.Method{InterfaceID: 0xc22b7b8d7c44a4ee, MethodID: 0, InterfaceName: "user.capnp:Eraser", MethodName: "erase"}
 	session_touch   = capnp.Method{InterfaceID: 0xe12197fc3819a906, MethodID: 0, InterfaceName: "user.capnp:Session", MethodName: "touch"}
-	digest_start    = capnp.Method{InterfaceID: 0xd0a741abf5369361, MethodID: 0, InterfaceName: "user.capnp:Digest", MethodName: "start"}
+	digest_schedule = capnp.Method{InterfaceID: 0xd0a741abf5369361, MethodID: 0, InterfaceName: "user.capnp:Digest", MethodName: "schedule"}
 	account_add     = capnp.Method{InterfaceID: 0xaba5e0d357d265b5, MethodID: 0, InterfaceName: "user.capnp:Account", MethodName: "add"}
 	account_read    = capnp.Method{InterfaceID: 0xaba5e0d357d265b5, MethodID: 1, InterfaceName: "user.capnp:Account", MethodName: "read"}
 	tenant_submit   = capnp.Method{InterfaceID: 0xcc62f402987c4093, MethodID: 0, InterfaceName: "user.capnp:Tenant", MethodName: "submit"}
@@ -506,30 +520,31 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqcWHtsFNfVv2dml9n1PsbDwMdDiUwQ4QNHcTBuU3CF1nZtuZACHoyVAkHq2HsDa3bHy8ysKCmplYqWJpQ+ICQYKWpRm4aUEhLSlBYVtSE4yC1t2qQlaaO2
-kITwCAEpCW2hQVPdO3vn4R3Xs/3HM957zrnn/M7vnHvPzLscbYk0pl5JI075cXSCNeP0R1MfWPP2CIIo4uTbYqvltcJ5xFudr7S//MzcI+8iKcG7QgjkkdhX
-ZCkmINSUigkgv0Berdyv/rpm6/6hryOpFhCKCAjJL8beQhHr0R9GjmzY8vBpeyEKZAXilxBRzCCwsif46c3Xlx1ASi0QAY4YPhbnAIF8PXYIgbX4e7fGN3Z+
-6oZruunFeA2giLXsl//qPN6YPOjZdDj+AYpYf9j37V3PnKnf6VkYid9AEWvOh+dUMbLtgsfWb+MTia3vXjuXVaQtx8p+0KXJNdOJGyNx4ujnL97Cr35u3QWk
-JIBzAaEOy6nEj2Sphr7VnEdg7dnyu8VHMtcOVYCnJh6RIUEEb9Zsk5eSN+vE7fULinOnfhNJkgPRE4kPEMhKguz8s6t3nHrwHwv/aa/TaPYlSDRDyvbpr7/0
-i4MexaZzCQrdENX8/uzXv/Hp8xv/7Wo2XUxQ6E6cOvT0Y88mLyApAaODySUPy+eoj2cTmxBYV37QvmXHl+44XhHM7uROeW2SCK5KdsoPkTdr79E1l2f8ZNNp
-JE1kzu5OEme1nwpnp99y72F3oWkoyRFf1s2Y0vpGYf9X/b5Q1aHkI/J3kgLirQlPT1vw8eO3na1wYji5V95BnXg42Sk/R5149+X/3zr7/NXXkCSzvYbtvXa9
-13/6nbbZ+z0rI0mKyDv7L/U9uhVfJvkd7YaUOi6P0D2GkwRXddfd1w60PvX7CmcWpXbK0RTleKpTnkverOXdT3Ted/Oea0iZyJglP5i6gUBuTBFjxwqPvdmz
-dd4eDzAPpaizL+BX733tzJMHKrb5c2qvvJluU0ptk4fpNk0df3v+8U9uvoQU2dlmcpqwaIRuk8d3t/9xztmTbuTytDRJzNRv7bhyct7Wi56FW+lCT9MUeVls
-/fMei01qmtJrcpqYXH7/BqMN8x8HQfZk+ri8Nk25QWV3tWzZw33Ue6oiluvpnfIQFdyd3iafI2/W1GNf0w+/Jd2wIbGJvVCkO79PreVrj4rKqTfe9mC2SKRp
-7E3235Petuw9D/9aRdITlj/19yvbP5N4ybPQId5AkZv9z0759c/nvOmPwa7CP4lH5VaRvC0SSSVkTn55+8FO63RFEFD7gDxCBYfFTvl98mbt+3Dt4f+bcuEq
-kkSnrBfWvkpiEEkMxVnRyWfON//GXo/Yy39BESunmVjX1Dx/l4kNs2Tm8neVDKyrxRx9NvSJalErKgsAPE06V+92KAmv8HQgPN9T7epqTzmrzZ7aWzvfU2Or
-2tx6kHr6PYTvafbQUmlzOSAt7fckeWkzw1Va3OvBbfFMscfAukX+dJuqiQDXdRTUXN6if7tNFfEmznToqoH1uo5C0dw82I0NIzegWeVnNxJN1cSZ9tw6bJiD
-rX19AyXNtMpPtroSa6pmWvaj20SCamJhyUCvZUOoFhGvFR2oI2NBTZBu7jEw6F0ASi0f9Zx1wM42aWM94iQsgHucATu1pFVLECcpAnDOcQXseJI6mhEnLRSA
-dw4mYOeQdOdqxEm3C6KO1WwLWAY2KUIIoRbIZHEem7gFLA1/0VxWKvQiHust0AXgxCfYjuuIxTheiHoD2WpWV52qqwXDscP5V1VdIKvMaDSk1RUZbJTypqFE
-+AhCEUBISs1HSInxoEzioM4gSYNal8MIoBbBGF6swIZIrDluTBjfDQYgCUEtgKEkHU862hBSWnhQPseBBDCJdDtpMXGvnQeliwPgJgGHCKsRUj7Lg7KSg0E1
-m9WxYUAScZBEUGcObMAa+y+jlQq9WIc44iDuiaMm2B2jiiw5misIpLzppooPFjENQtqy/fj4G9jkYo6NtVqmSRUZKGu6PlUkl0mUyVKNcVYIWHc4WgGLX4aQ
-4H/cgfHPy+Zml81jJZ8PNmUnMXQrytDGie1+xLZXCVvv40FZ76EwJj9+gQcl71I4R/zM8qAUOZB4mAQ8QlKB/LieB8XkoA4T5oRidaYvr+YKRkWcUI6zm7bi
-kJF1FFQ+lydRxWiXZbdiYNdfqXE+7YgAzsUX2AVXmtaGOCkl1FGPWmBQx3msGtjfEsHehjTRkImn0g3UKKsHb87r3ZyLRIvh5GO2z0ZVVePVDK4an0R1VWOr
-lnFymuIY7dnHAl8zCzATspn5NQObWYCIr5lFx9+A1gqyacVCm0vyNosHZZ6nWO4k8c7hQfnEqGSOEbxDprrualiuq4KB6WUiQmnO5iVg85EkEZpHhTqsBxOY
-/Ax62CzTi1QDtcWyM4pCXolMV1X89Kra2QE3gbFgidDsKPLm5srqLZqbPQT472B3Y0MkN0YXbTYYApsDHbTNgVLf+kq06Z2TH9BCIlK+ojZQa84h462XAImQ
-iPg1A+slQKSKemH3a1M1AduYOc1gptsMBKxlIYo4iCL/bdOjj8OF1J5bJ2DDdPPDZmVgQ7GTH8NUdbMyP3QIADNkeuyRoYHacqphrJ53f043zIpAudFmqisZ
-n2pgyQRIhCRIa1+fSEYg9wxl3wSADf9S40x2hrKxH9iYL02rp2eooGazLVCeO0bjTacsXgsLeHkoa1Cz2aDz0wt3H9ZMIxBun5GqDlCvZvAB6pOo7gBlqmwu
-qmytPonqeOJTZTypDrp4sJnwZKLjdFAzGH9vwW8hZDtYiTVB9fKXfQcC9r1Hamxm/GUfeoB92GH8zRil3kLObAExO6AFHKD0k0DolmF/QGiwbQZdk7ydsX+g
-N/CSFGDECA2JRzOw6QeIVDHxlbUJVAETn2+1qtLzagaXnk9idOlFQxi3mTX6btfm3u2cq11b+WrXzsGgXtK0nLYOYoiDGILBTWrOJP+nEXTxQNOXRgGMyZjV
-3POWDPTantnnGvsWCOyjnyTNpOeaoJc0P0VRxlYPCcWSgd4GvaSxoXesidSkiAXOJx4LvpE43L7Op5ggk4yv/wkAAP//N+OYQA==
+eNqcWH2QFEcV7zezy9ze7t7sMCgfldQBBQQuxQU4E8Mptcd5VydE4IbjKgKhytnbFvbYnVtmZguJxCst4kkQtSAmQBWllGKIFAGJBqWkFAKhUKKSCImmYiCE
+8JEIZRKMwVBjdc/2Ts/tXG7Xf276tt97/T5+76N7xtgRLaGZ8btkJGgHwiOc8ec+GPPw8ounEISRoK6oWaZulD5EotPx57YXnpl26G2kREWPCIEajnxLXVAj
+IdQ0r0YC9V9k6WR+//ryDXu2fwcpCUAoJCGk3q55E4Wcx38WOrR6/cZz7kYYyM6cyDVEGJMInPRxcVzzRwv3Ii0BhEAggj+KCIBAvTeyH4Ez78d3RtZ0fPaW
+J7rpdqQWUMhZ+Lv/dBybGdvHHQq176GQc2bXD7Y+c75hC7cRrr2FQs7U9y/pcmjgCicrUjuSyPrRzUtpTVl/pKgH3dJqxxE1wrVE0S9fvUNc9ouVV5AWBcFz
+CFVYnRf9ubqglq5qLyNwtq3/07xDyZv7y5y3M/qYOidKCGdHB9SNZOUcn9xwf37amO8hRSm56G/R9xCom6Pk5F/fuPv0I/+e/aG7T615PUqs2a5tGvfK87/d
+xzE2TYhR152lnD+Z8sp3P3d5zX89zqbJMeq646f3P/3EgdgVpERhsDG7YwfVCTGyujO2FoFz/adt6zd//e5jZcaciW1Rt1PCH8Y61CNk5ew4vPzd8b9cew4p
+I5myZ2JEWeM56cK4Ox486G00nSW6hpyV40fPfTW351G/LpT1bOwx9cWYhERnxNNj7//4yQkXypSA+A71FFXiRKxD/SdV4u0X7tow5fKNl5GisrMgTs/a+k7v
+ubdap+zhdsJx6pG39lzreXwDfpfEd7AaC+LH1HCc4itO/Kpvve/m3rlP/aVMmUfiW9S5lHBOvEPNkJWzqGtnx0O3H7iJtJElZB2JjyRRWkOlHck98Vr3hhnb
+OM+ciI8jOm167uLNNwYePRikU7zusHqCHnWUSvkVfunBl8/v3lumk163Q4U6mpHxAXUBWTlN7f949sl7111Dmsp0UnfWEchpdURYFt/X9tepF056blJ31ZEo
+jvn+5usnZ2y4ym3sphvdTaPVhTWrnuUkNl2to1jcSUUu+upqqxWLHwfZMl0+pl6iKl6gtFtb1m8TPkidLrPlm/IWdYJMoSkPqDmycsYc+bZ58E3llus+NwuO
+yvTkgkyNSRyWtdOvXuT9K9OYp2K9D9QNLHyHA+spmRSQRU+9cX3TF6LPcxsvyrdQ6HbvgdF/+M3U1/w2uCm7InFYPUV1OyGTtEme/MamfR3OuTIjNiYeVrUE
+xVWiQy2QlbPr/RUHPz36yg2kyKUacDTxErEhQWzITwp/6vzl5j+6+yF3++8o5GQMG5uGnhXvsbFlF+xM9p6ChU09n6Hfxh5Zzxt57fMAXEVf0+CVMyW3mCtX
+uVlcacgs43I/08wlKp7FJaTe6iWPsqKXy44VzR6ElaUpDqNLWz1AKN29XMS7m5mTFS3FOVGbKHdb2HTIny5btxHg+vacnsk69G+XrSPRxsl2U7ewWd+ey9vr
++ruwZWX6DKf47UKyrds42ZZZiS3bcT9dNpJ0G/fP7enpKxi2U/wy2iXY0A3bcT9FWml+X8pxvavnkWjkS1EIDRUFEoTmbguD2QmgJcQw1zOB9UhlTQMSFCyB
+1xaBdT9l6XwkKJoEQqntAWtzSnszEpTZEoilBgesnynTlyFBmSzJJtbTLeBY2Kb+Qgi1QDKNs9jGLeAY+Gv2wkIuhURstkAnQMk+yVXcRMzG4Uw0G8lRkzrr
+dVPPWSU5gn9XNyWyy4SGK5S6OImtQta2tJAYQigECCnxWQhpNSJoowSot0jQIOHBGwEkEAyhxWJsyURaSY0Rw6vBHEhM0HNgabGSJu2tCGktImhfEkABGEUK
+oTKPqNcmgtYpAAijQEBIWdCMkPZFEbQlAvTr6bSJLQtiSIAYgnq7bzU22H9Jo5BLYRMiSIAIZ0dtsDpWFVEqcS4mLhVtL1RiMIltEdAW5UeGP8AFF1NsqN0i
+TKqIQJHT06ksuIyiCJZqhLNEwGYJo2Vu8dMQEPyfJzD88Whu9tA8VPDFYFFuECsuRUlaRrFbj9jxOkHrQyJoqzgIY/LjV0TQsh6EM0TPtAhaXgBFhFEgIqTk
+yI+rRNBsAeoxQU5FqE72ZPVMziqzE4p2dtFSXKFl7TldzGSJVTW0yrLpGtgYrcycRSsiQGmABjYoK2NbkaDEpXqqUQv0mziLdQv7SyK4x5AiWmHgKXUjFcry
+gY95gxdzmXAxP/mQ7ZNRVdbwnMFZ46OoLmtc1qKfSkVxiPLsQ4GvmAWIqbCY+TkDi1kAia+YhYc/gOYKcmHFTJtG4jZJBG0GlyzTib1TRdA+MyiYQxhfAlN9
+VzUoN3XJwnSYCFGYs3sXsHuWohCYh6V6bAYDmPwMZqVRpmNVI5XFojMIQjxFsrMqfPKsbnTAC2BNMEXF6MiL9rry7M3b6zgAfLKzu7Alk/nR8za7YAK7T5a8
+bfcVelaVe5tOoGKfUaFHigNrI5VWajJ8vgRQVOgRP2dgvgSQVJEvbNq2dRuw67NSMZjoFQMJG2kIIwHCyD9tcvy4MpPaMislbNlefNidG9jdWlHI+ByRHKtn
+FU4XspjOv4OjRG8EYFcYJPf+0MgksnlhqMJOmnWZvWKwnCpmisHcpZn2k44omxbCFZzhBgQNiuiwJpYcm7SrqXBze3pkchHzOjl7tAD2OqHMnMg6OXuXAPYO
+oYxtoJ1c0tPpFijefgbHm971RKPSgBevho16Oh3UxflG14MN2ypzhTBYSFVtnOcMbuM+iuraOGNlt7PyAu+jqK7A+1hZga/OdZFgMRXWPHapDypJw58t+SVU
+WJSWYEPSefyyhypgD1LKzGaGX/YSBezlieE3aRVSuYzdAnK6zwho4/RhouKS5T5jNLoyg4Y1vj739qUCR7UAIVbFLuE4A1tPAEkV984iN3FVwL3Tt1tV6vGc
+wannoxiceuEKhHPVlZswW70JszRgthYHzDYB+s2CYWSMlVCDBKhB0L9Wz9jk/zoEnSLQ8NWhAMRUV4vn96VY3Q9zj5XAXiUVZSKdfiSzYPghipIue4WumN+X
+ajQLRlAr5e/FNvVY4C2Jk+BropWdW9Y8Bf8mxev/AgAA//9ke9sE
 `

@@ -17,8 +17,6 @@ func TestReminderFormat(t *testing.T) {
 		"\x02" + next:                      {attempts: 2, next: time.Unix(0, 9)},
 		"\x02\x00\x00\x00\x00\x00\x01\x05": {attempts: 2, delay: 0x105},
 		"\x02" + next + "\x81\x00\x00\x00\x00\x00\x00": {attempts: 2, next: time.Unix(0, 9), delay: 1 << 48 * time.Microsecond},
-		"\x02\x01": {attempts: 2, isFixed: true},
-		"\x02" + next + "\x00\x00\x00\x00\x00\x01\x05\x01": {attempts: 2, next: time.Unix(0, 9), delay: 0x105, isFixed: true},
 	} {
 		rem.id, rem.at = strings.Repeat("i", idBytes), time.Unix(5, 0)
 		if got := rem.value(); string(got) != want {
@@ -26,6 +24,20 @@ func TestReminderFormat(t *testing.T) {
 		}
 		if got := parseReminder(database.Entry{Key: rem.key(), Value: []byte(want)}); got != rem {
 			t.Errorf("%q is read as %+v, want %+v", want, got, rem)
+		}
+	}
+}
+
+// TestReminderWithFlag reads the values to which release c421609b has appended a byte.
+func TestReminderWithFlag(t *testing.T) {
+	const next = "\x00\x00\x00\x00\x00\x00\x00\x09"
+	for value, want := range map[string]reminder{
+		"\x02\x01": {attempts: 2},
+		"\x02" + next + "\x00\x00\x00\x00\x00\x01\x05\x01": {attempts: 2, next: time.Unix(0, 9), delay: 0x105},
+	} {
+		want.id, want.at = strings.Repeat("i", idBytes), time.Unix(5, 0)
+		if got := parseReminder(database.Entry{Key: want.key(), Value: []byte(value)}); got != want {
+			t.Errorf("%q is read as %+v, want %+v", value, got, want)
 		}
 	}
 }
