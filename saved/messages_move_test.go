@@ -3,6 +3,7 @@ package saved_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -25,25 +26,28 @@ func lastShard(n int) (all []string) {
 	return all
 }
 
+// The next two tests pull in opposite directions: a shard moves by holding back its slow jobs, and those must not pause for good.
+
 // TestBusyShardMoves keeps a shard busy with methods that always overlap, and adds a node. The shard moves unless a method hangs
-// without vat.GoUntilShutdown. No step is cut off, and the shard's calls and other messages wait for a bounded time.
+// without vat.GoUntilShutdown, or each step is at a new object. No step is cut off, and the shard's calls and other messages
+// don't wait.
 func TestBusyShardMoves(t *testing.T) {
 	longtests.Slow(t)
 	const second = time.Second
 	objects := lastShard(60)
 	for name, c := range map[string]struct {
-		flows         int
-		takes         time.Duration
-		receiver      func(flow, step int) int // nil for reminders
-		hangs         bool
-		within, delay time.Duration // for the move, and for a quick message
+		flows        int
+		takes        time.Duration
+		receiver     func(flow, step int) int // nil for reminders
+		hangs, moves bool
+		within       time.Duration
 	}{
-		"own objects": {3, 5 * second, func(flow, _ int) int { return flow }, false, 12 * second, second},
-		"long steps":  {3, 20 * second, func(flow, _ int) int { return flow }, false, 42 * second, second},
-		"reminders":   {3, 5 * second, nil, false, 12 * second, second},
-		"a hub":       {20, second / 4, func(int, int) int { return 0 }, false, 5 * second, second},
-		"new objects": {3, 5 * second, func(flow, step int) int { return (3*step + flow) % 57 }, false, 40 * second, 11 * second},
-		"a hung one":  {3, 5 * second, func(flow, _ int) int { return flow }, true, 60 * second, second},
+		"own objects": {3, 5 * second, func(flow, _ int) int { return flow }, false, true, 12 * second},
+		"long steps":  {3, 20 * second, func(flow, _ int) int { return flow }, false, true, 42 * second},
+		"reminders":   {3, 5 * second, nil, false, true, 12 * second},
+		"a hub":       {20, second / 4, func(int, int) int { return 0 }, false, true, 5 * second},
+		"new objects": {3, 5 * second, func(flow, step int) int { return (3*step + flow) % 57 }, false, false, 45 * second},
+		"a hung one":  {3, 5 * second, func(flow, _ int) int { return flow }, true, false, 60 * second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
@@ -104,15 +108,75 @@ func TestBusyShardMoves(t *testing.T) {
 					p.wantCents(objects[59], 0)
 					call := time.Since(began)
 					p.check(p.tell("filed/a", objects[59], "quick", 1))
-					if <-arrived; call > second || time.Since(began) > c.delay {
+					if <-arrived; call > second || time.Since(began) > second {
 						t.Fatalf("a call took %v, and then a message %v", call, time.Since(began)-call)
 					}
 				}
-				if hasMoved.Load() == c.hangs || c.hangs && steps.Load() < 27 {
+				if hasMoved.Load() != c.moves || c.hangs && steps.Load() < 27 {
 					t.Errorf("the shard has moved: %v, after %d steps", hasMoved.Load(), steps.Load())
 				}
 				end()
 				time.Sleep(c.takes * time.Duration(c.flows+1))
+			})
+		})
+	}
+}
+
+// TestMoveStopsHoldingBack adds a node, and keeps a shard from moving: its jobs end too far apart, or long calls make each attempt
+// fail. Its workers pause for at most a minute each. If the calls end before that is used up, the shard still moves.
+func TestMoveStopsHoldingBack(t *testing.T) {
+	longtests.Slow(t)
+	const second = time.Second
+	objects := lastShard(3)
+	for name, c := range map[string]struct {
+		jobs  []time.Duration // by worker
+		calls int             // of 10 seconds, which overlap
+		moves bool
+	}{
+		"long jobs":        {[]time.Duration{140 * second, 140 * second}, 0, false},
+		"long calls":       {[]time.Duration{25 * second, 58 * second}, 100, false},
+		"a few long calls": {[]time.Duration{15 * second, 15 * second}, 8, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c.calls > 0 {
+				longtests.Only(t)
+			}
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+				over, end := context.WithCancel(t.Context())
+				defer end()
+				var paused atomic.Int64
+				var hasMoved atomic.Bool
+				p := newPost(t, sim, scripts{
+					"call": func(ctx context.Context, _ *wallet) error { vat.Go(ctx); clock.Sleep(over, 10*second); return nil },
+					"job": func(ctx context.Context, w *wallet) error {
+						hasMoved.Store(Node(ctx).Name() == "two")
+						if wait := Now(ctx).Sub(Due(ctx)); wait > time.Second {
+							paused.Add(int64(wait))
+						}
+						if !clock.Sleep(over, c.jobs[slices.Index(objects, "shared/"+Key(ctx))]) {
+							return nil
+						}
+						return Write(ctx, sendScript(w.At("shared/"+Key(ctx)), "job", 1))
+					},
+				})
+				p.deployWith("one", ServeOptions{})
+				for _, worker := range objects[:2] {
+					p.check(p.tell(worker, worker, "job", 1))
+					time.Sleep(c.jobs[0] / 2)
+				}
+				go func() {
+					for i := 0; i < c.calls && over.Err() == nil; i++ {
+						go p.at(objects[2]).Run(over, "call")
+						clock.Sleep(over, 9*second)
+					}
+				}()
+				p.deployWith("two", ServeOptions{})
+				time.Sleep(6 * time.Minute)
+				if total := time.Duration(paused.Load()); total == 0 || total > 2*(time.Minute+time.Second) || hasMoved.Load() != c.moves {
+					t.Errorf("two workers have paused for %v, and have moved: %v", total, hasMoved.Load())
+				}
+				end()
+				time.Sleep(time.Second)
 			})
 		})
 	}
