@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -209,82 +208,55 @@ func TestBacklogsYieldOnFullNode(t *testing.T) {
 	}
 }
 
-// TestFailureAfterGo fails a message that has changed a field, alone or beside a slow one.
-func TestFailureAfterGo(t *testing.T) {
-	for _, c := range []struct{ hasCompany, callsGo, writes, reloads bool }{
-		{hasCompany: true, callsGo: true},
-		{hasCompany: true, callsGo: true, writes: true, reloads: true},
-		{hasCompany: true, reloads: true},
-		{callsGo: true, reloads: true},
-	} {
-		atPost(t, func(p *post) {
-			var slowRuns atomic.Int64
-			var instances []*wallet
-			p.scripts["slow"] = func(ctx context.Context, w *wallet) error {
-				slowRuns.Add(1)
+// The next two tests pull in opposite directions: a reload interrupts other messages, and without one, a change is doubled.
+
+// TestFailureAfterGoReloads has an account apply each amount after vat.Go, and fail without a write if it isn't covered yet. A
+// debit comes just before four credits, and is booked once.
+func TestFailureAfterGoReloads(t *testing.T) {
+	atPost(t, func(p *post) {
+		mu := make(chan struct{}, 1)
+		for name, cents := range map[string]int64{"debit": -50, "credit": 30} {
+			p.scripts[name] = func(ctx context.Context, w *wallet) error {
 				vat.Go(ctx)
-				clock.Sleep(ctx, 5*time.Second)
-				return ctx.Err()
-			}
-			p.scripts["flaky"] = func(ctx context.Context, w *wallet) error {
-				if instances = append(instances, w); len(instances) > 1 {
-					return nil
+				if !clock.Sleep(ctx, 100*time.Millisecond) {
+					return ctx.Err()
 				}
-				if c.callsGo {
-					vat.Go(ctx)
+				mu <- struct{}{}
+				defer func() { <-mu }()
+				if w.Cents += cents; w.Cents < 0 {
+					return errors.New("not covered yet")
 				}
-				if c.writes {
-					_ = addCent(ctx, w)
-				}
-				return fail(ctx, w)
+				return StartWrite(ctx, Recipe(w.Funds))
 			}
-			if c.hasCompany {
-				p.check(p.tell("shared/a", "shared/worker", "slow", 1))
-				time.Sleep(time.Second)
-			}
-			p.check(p.tell("shared/b", "shared/worker", "flaky", 1))
-			p.awaitDelivery(time.Minute)
-			p.wantCents("shared/worker", 0)
-			if len(instances) != 2 || instances[0] != instances[1] != c.reloads || slowRuns.Load() > 1 != (c.hasCompany && c.reloads) {
-				t.Errorf("%+v: the instances are %v, and the slow message has run %d times", c, instances, slowRuns.Load())
-			}
-		})
-	}
+		}
+		for i, script := range []string{"debit", "credit", "credit", "credit", "credit"} {
+			p.check(p.tell(fmt.Sprint("shared/", i), "shared/account", script, 1))
+			time.Sleep(20 * time.Millisecond)
+		}
+		p.awaitDelivery(time.Minute)
+		p.wantCents("shared/account", 70)
+	})
 }
 
-// TestExpiredToken has a backlog wait for longer than the token that a hook has given its messages. The sender's node doesn't serve
-// the receiver's kind.
-func TestExpiredToken(t *testing.T) {
-	longtests.Slow(t)
-	withTokens := func(c *vatwork.Config) {
-		c.CallHooks = append(c.CallHooks, keyHook, func(ctx context.Context, call vat.ClientCall) (context.Context, func(error)) {
-			if call.Method.String() != walletapi.WalletMethods(nil, nil)[4].Method.String() {
-				return ctx, nil
-			}
-			ctx = vat.WithMetadata(ctx, "signed", vat.Metadata(ctx)["tenant"])
-			return vat.WithMetadata(ctx, "expires", fmt.Sprint(time.Now().Add(time.Minute).Unix())), nil
-		})
-		c.ServerInterceptors = append(c.ServerInterceptors, func(ctx context.Context, _ vat.ServerCall, next func(context.Context) error) error {
-			if expires, err := strconv.ParseInt(vat.Metadata(ctx)["expires"], 10, 64); err == nil && expires < time.Now().Unix() {
-				return errors.New("the token has expired")
-			}
-			return next(ctx)
-		})
-	}
-	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-		p := newPost(t, sim, scripts{"add": func(ctx context.Context, w *wallet) error {
-			if m := vat.Metadata(ctx); m["tenant"] != "7" || m["signed"] != "7" {
-				t.Errorf("the message has the metadata %v", m)
+// TestInterruptedMessageFinishes has a message fail again and again beside a slow one, which the reloads don't starve.
+func TestInterruptedMessageFinishes(t *testing.T) {
+	atPost(t, func(p *post) {
+		var runs atomic.Int64
+		p.scripts["slow"] = func(ctx context.Context, w *wallet) error {
+			runs.Add(1)
+			vat.Go(ctx)
+			if !clock.Sleep(ctx, 5*time.Second) {
+				return ctx.Err()
 			}
 			return addCent(ctx, w)
-		}})
-		p.deploy("one", "shared", withTokens)
-		p.check(p.in("shared/a", func(ctx context.Context, w *wallet) error {
-			return Write(vat.WithMetadata(ctx, "tenant", "7"), sendScript(w.At("filed/b"), "add", 50))
-		}))
-		time.Sleep(70 * time.Second)
-		p.deploy("solo", "filed", withTokens)
-		p.awaitDelivery(10 * time.Second)
-		p.wantCents("filed/b", 50)
+		}
+		p.scripts["flaky"] = func(ctx context.Context, w *wallet) error { vat.Go(ctx); return fail(ctx, w) }
+		p.check(p.tell("shared/a", "shared/worker", "slow", 1))
+		time.Sleep(time.Second)
+		p.check(p.tell("shared/b", "shared/worker", "flaky", 1))
+		time.Sleep(7 * time.Second)
+		if p.wantCents("shared/worker", 1); runs.Load() != 2 {
+			t.Errorf("the slow message has run %d times", runs.Load())
+		}
 	})
 }

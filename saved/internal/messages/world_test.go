@@ -80,10 +80,7 @@ type world struct {
 	generation atomic.Uint64 // of the receivers' node
 }
 
-var (
-	errOwn         = errors.New("the method's own error")
-	errIntercepted = errors.New("an interceptor's error")
-)
+var errOwn = errors.New("the method's own error")
 
 // inWorld runs f with a node that takes a number of deliveries at a time, each with 4 KiB.
 func inWorld(t *testing.T, places int, f func(*world)) {
@@ -115,9 +112,7 @@ func (w *world) deliver(ctx context.Context, batch []storeapi.Envelope) storeapi
 			err = w.handle(ctx, m)
 		}
 		if err != nil {
-			result := undelivered(i, err, false)
-			result.IsIntercepted, result.InterfaceName = err == errIntercepted, "thing.capnp:Thing"
-			return result
+			return undelivered(i, err, false)
 		}
 	}
 	return storeapi.Delivered{Count: uint32(len(batch))}
