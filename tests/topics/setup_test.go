@@ -38,7 +38,15 @@ var places = []string{"local", "member", "client", "page", "far page"}
 func inScenes(t *testing.T, scenario func(s *scene)) { inScenesAt(t, places, scenario) }
 
 func inScenesAt(t *testing.T, places []string, scenario func(s *scene)) {
-	for _, way := range []string{"Subscribe", "SubscribeOneWay"} {
+	runScenes(t, []string{"Subscribe", "SubscribeOneWay"}, places, scenario)
+}
+
+func inOneWayScenesAt(t *testing.T, places []string, scenario func(s *scene)) {
+	runScenes(t, []string{"SubscribeOneWay"}, places, scenario)
+}
+
+func runScenes(t *testing.T, ways, places []string, scenario func(s *scene)) {
+	for _, way := range ways {
 		for _, place := range places {
 			t.Run(way+"/"+place, func(t *testing.T) {
 				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
