@@ -147,3 +147,56 @@ func TestFrozenPage(t *testing.T) {
 		}
 	})
 }
+
+// stopWebServer stops the node that serves the pages, and checks that it returns nil within a time.
+func (s *scene) stopWebServer(most time.Duration) {
+	s.Helper()
+	began := time.Now()
+	if err := s.from.(*vatwork.Node).Close(); err != nil || time.Since(began) > most {
+		s.Errorf("Close() = %v after %v, want nil within %v", err, time.Since(began), most)
+	}
+}
+
+// A web server's stop waits for a page that reads the rest of a closed topic, even if that closes only during the stop.
+func TestStopDeliversClosedTopic(t *testing.T) {
+	for _, closeAfter := range []time.Duration{0, 500 * time.Millisecond} {
+		inScenesAt(t, places[3:], func(s *scene) {
+			topic, values := new(vat.Topic[uint32]), countTo(40)
+			s.offer(topic)
+			r := s.subscribe(taking(100 * time.Millisecond))
+			publish(topic, values)
+			time.AfterFunc(closeAfter, func() { topic.Close(nil) })
+			time.Sleep(time.Millisecond)
+			s.stopWebServer(6 * time.Second)
+			s.wantValues(r, values)
+			if err := r.wait(); err != nil && s.place == "far page" {
+				s.Errorf("the subscription has ended with %v", err)
+			}
+		})
+	}
+}
+
+// It doesn't wait for a page that has stopped reading a closed topic, or for the endless topic that a method goes on to.
+func TestStopEndsEndlessSubscription(t *testing.T) {
+	for _, isFrozen := range []bool{false, true} {
+		inScenesAt(t, places[4:], func(s *scene) {
+			history, live := &vat.Topic[uint32]{Keep: 20}, &vat.Topic[uint32]{Keep: 300}
+			publish(history, countTo(20))
+			history.Close(nil)
+			publish(live, countTo(300))
+			s.must(vatwork.Publish(s.Context(), s.host, "prices", ticker.TickerFunc(func(ctx context.Context, to ticker.Subscriber) error {
+				return errors.Join(s.serve(ctx, history, to.Update), s.serve(ctx, live, to.Update))
+			})))
+			r := s.subscribe(func(ctx context.Context, value uint32) error {
+				if isFrozen && value == 10 {
+					return taking(time.Hour)(ctx, value)
+				}
+				return taking(100*time.Millisecond)(ctx, value)
+			})
+			s.stopWebServer(3 * time.Second)
+			if n := len(r.values()); !isFrozen && n < 20 {
+				s.Errorf("the page has %d values, want the history's 20", n)
+			}
+		})
+	}
+}

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,8 @@ type drain struct {
 	lastLink atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
 
 	ownNames atomic.Pointer[OwnNames]
+
+	pageAnswers sync.Map // has the time.Time of each capability.Page's latest answer
 
 	peersHaveAccepted atomic.Bool // A peer that is stopping, too, has calls of the class stop.Work.
 

@@ -16,8 +16,8 @@ import (
 
 // IsExcused implements session.Drainer.
 func (e *Engine) IsExcused(r *session.Response) bool {
-	p := placeOf(r)
-	return p.at.lifetimeNow() == excused || p.Call != nil && e.LeadsToPage(p.Call.Object)
+	c := r.Place().Call // placeOf has none for a batch.
+	return placeOf(r).at.lifetimeNow() == excused || c != nil && e.LeadsToPage(c.Object)
 }
 
 // ExcuseCaller implements stop.Sequence.ExcuseCaller. It also excuses the local methods that wait for the calling one.

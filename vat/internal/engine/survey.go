@@ -66,10 +66,11 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 	}
 	e.Loop.RunAfter(func() {
 		held := others()
-		pages := 0
+		var subscribed pageSubscriptions
 		if isFinishing && held.Count[stop.Work] > 0 {
-			_, pages = e.pageSubscriptions()
+			subscribed = e.pageSubscriptions()
 		}
+		pages := subscribed.pages
 		n[stop.Work], n[stop.Incidental] = n[stop.Work]-pages, n[stop.Incidental]+pages // for their holds
 		for class, count := range held.Count {
 			n[class] += count
@@ -89,7 +90,7 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 		now.IsIdle = !now.HasWork && n.Awaited() == 0 && !hasShutdowns && !now.HasCalls && d.Admitted.Load() == admitted
 		isOnlyHostless := len(held.Hostless) > 0 && !isActive && !e.Core.HasCallsBesides(held.Hostless)
 		e.drain.peers.isIdle = now.IsIdle || isOnlyHostless
-		now.IsSettled = e.exchangeStatus(now.IsIdle, now.AwaitsPeers)
+		now.IsSettled = e.exchangeStatus(now.IsIdle, now.AwaitsPeers || subscribed.hasAny) // for Response.IsFinite
 	})
 	return now
 }
