@@ -28,6 +28,8 @@
 //	interface, Capability       a stub; the browser passes a stub, an RpcTarget or a function
 //
 // Null, undefined and missing values get the schema's default. A function can implement a single-method interface.
+// Unknown fields and extra arguments are ignored if they are empty. A union member that only a newer schema has arrives
+// as {$unknown: number}, which can't be passed back.
 //
 // Errors have the same message as in Go. The code property is disconnected, overloaded, unimplemented or failed. reason
 // is the text that the method returned, suitable for users, and errorCode is its [vat.ErrorCode], if any.
@@ -44,4 +46,4 @@ package web
 
 // To read the code, start with ServeHTTP in handler.go. It makes a session for each connection, and socket.go or batch.go passes the page's
 // messages to session.handle. From there, operation.go evaluates expressions, call.go calls objects, and export.go keeps the results for
-// the page. Calls by Go to objects of the page are in callback.go.
+// the page. budget.go bounds what that costs. Calls by Go to objects of the page are in callback.go.

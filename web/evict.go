@@ -11,7 +11,8 @@ import (
 
 var errEvicted = errors.New("the result was let go, because the page holds many and has not awaited this one: call the method again, or await its result")
 
-// evictLocked takes the results that the page has never awaited, but only made calls on, and removes the least recently used half.
+// evictLocked takes the results that the page has never awaited, but only made calls on, and removes the least recently used half,
+// or more if the page has that many references too many.
 func (s *session) evictLocked() {
 	var idle []int
 	for id, x := range s.exports {
@@ -22,20 +23,38 @@ func (s *session) evictLocked() {
 	slices.SortFunc(idle, func(a, b int) int {
 		return cmp.Or(cmp.Compare(s.exports[a].lastUse, s.exports[b].lastUse), cmp.Compare(a, b))
 	})
-	for _, id := range idle[:(len(idle)+1)/2] {
+	for _, id := range idle[:min(len(idle), max((len(idle)+1)/2, len(s.exports)-s.limits.References))] {
 		s.lastEvicted = max(s.lastEvicted, id)
 		s.dropLocked(s.exports[id])
 		delete(s.exports, id)
 	}
 }
 
-// makeRoomLocked reports whether the page may use more bytes. It evicts results if that helps, but not at each call, because that takes long.
+// makeRoomLocked reports whether the page may use more bytes. It evicts results if that helps.
 func (s *session) makeRoomLocked(bytes int) bool {
-	if s.bytes+bytes > s.limits.Bytes && s.lastPush >= s.nextEviction {
+	if s.bytes+bytes > s.limits.Bytes {
+		s.evictSometimesLocked()
+	}
+	return s.bytes+bytes <= s.limits.Bytes
+}
+
+// evictSometimesLocked evicts results, but not for each expression, because that searches the whole table.
+func (s *session) evictSometimesLocked() {
+	if s.lastPush >= s.nextEviction {
 		s.evictLocked()
 		s.nextEviction = s.lastPush + len(s.exports)/2
 	}
-	return s.bytes+bytes <= s.limits.Bytes
+}
+
+// makeIDRoomLocked reports whether the page may have another ID. If evicting leaves the table nearly full, it may grow by a
+// sixteenth until the next search.
+func (s *session) makeIDRoomLocked() bool {
+	if len(s.exports) <= max(s.limits.References, s.tolerated) {
+		return true
+	}
+	s.evictLocked()
+	s.tolerated = len(s.exports) + s.limits.References/16
+	return len(s.exports) <= s.limits.References
 }
 
 // hasRoom is makeRoomLocked for callers that do not hold mu.

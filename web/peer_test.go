@@ -55,7 +55,7 @@ func (p peer) receive() string {
 
 // TestFaults sends what no page of capnweb does. The server says why it ends the connection.
 func TestFaults(t *testing.T) {
-	server := serve(t, newLibrary(), web.Options{Limits: web.Limits{MessageBytes: 10_000, References: 5}})
+	server := serve(t, newLibrary(), web.Options{Limits: web.Limits{MessageBytes: 20_000, References: 5}})
 	push := `["push",["pipeline",0,["nothing"],[]]]`
 	for _, tt := range []struct {
 		name     string
@@ -68,8 +68,8 @@ func TestFaults(t *testing.T) {
 		{"bad UTF-8", []string{"[\"push\",\"\xff\"]"}, "the message is no JSON"},
 		{"object", []string{`{}`}, "a message is no array"},
 		{"unknown", []string{`["call",1]`}, "a message is unknown"},
-		{"deep", []string{strings.Repeat("[", 300) + strings.Repeat("]", 300)}, "more than 256 arrays and objects in each other"},
-		{"long", []string{`["push","` + strings.Repeat("x", 10_000) + `"]`}, "Limits.MessageBytes allows 10000"},
+		{"deep", []string{strings.Repeat("[", 10_001)}, "more than 10000 arrays and objects in each other"},
+		{"long", []string{`["push","` + strings.Repeat("x", 20_000) + `"]`}, "Limits.MessageBytes allows 20000"},
 		{"many references", []string{push, `["pull",1]`, push, `["pull",2]`, push, `["pull",3]`, push, `["pull",4]`, push, `["pull",5]`, push}, "Limits.References allows 5"},
 		{"many promises", []string{`["push",[[["promise",-1],["promise",-2],["promise",-3],["promise",-4],["promise",-5],["promise",-6]]]]`}, "Limits.References allows 5"},
 		{"reference of our own", []string{`["push",["pipeline",0,["nothing"],[["ref",-1]]]]`}, "an expression has the type ref, which does not exist"},

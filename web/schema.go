@@ -171,7 +171,7 @@ func (t *interfaceType) method(name string) (*method, error) {
 	m := t.byName[name]
 	if m == nil {
 		nearest := dynamic.Nearest(name, slices.Sorted(maps.Keys(t.byName)))
-		return nil, exc.New(exc.Unimplemented, "", fmt.Sprintf("%s has no method %q%s", t.name, name, nearest))
+		return nil, exc.New(exc.Unimplemented, "", fmt.Sprintf("%s has no method %.100q%s", t.name, name, nearest))
 	}
 	return m, m.load()
 }

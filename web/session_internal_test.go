@@ -2,6 +2,8 @@ package web
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -49,5 +51,27 @@ func TestLateResult(t *testing.T) {
 				t.Errorf("%d hold the object at the end, want 0", object.holds)
 			}
 		})
+	}
+}
+
+// TestNearlyFullTable keeps as many results as a page may, and then sends more expressions. Few of them search the table.
+func TestNearlyFullTable(t *testing.T) {
+	s := newSession(t.Context(), Limits{References: 1600}, newMain(ref.Ref{}, nil))
+	searches := 0
+	for id := 1; id < 3200; id++ {
+		before := s.lastEvicted
+		err := s.handle([]byte(`["push",0]`))
+		if id < 1599 {
+			err = errors.Join(err, s.handle(fmt.Appendf(nil, `["pull",%d]`, id)))
+		}
+		if err != nil {
+			t.Fatalf("expression %d: %v", id, err)
+		}
+		if s.lastEvicted != before {
+			searches++
+		}
+	}
+	if searches > 20 {
+		t.Errorf("1,600 expressions searched the table %d times", searches)
 	}
 }

@@ -15,7 +15,10 @@ type (
 	value    = jsontree.Value
 )
 
-const maxDepth = 256 // nesting depth of a browser's message; beyond: its connection closes
+const (
+	maxDepth  = 10_000 // brackets around a value in a browser's message, of which capnweb sends about 500; beyond: its connection closes
+	maxLevels = 255    // nested objects and arrays in a value that a browser makes of results; beyond: the expression fails
+)
 
 // undefined is JavaScript's undefined, which stands for anything that is missing.
 var undefined, _ = jsontree.Parse([]byte(`["undefined"]`), maxDepth)

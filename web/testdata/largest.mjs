@@ -26,6 +26,10 @@ const batches = {
 		const text = `[,{:"\\`.repeat(scaled(2 * MiB - 100))
 		assert.equal(await archive.count(text), text.length)
 	},
+	async "the deepest tree"(archive) {
+		const tree = levels => ({ children: levels > 1 ? [tree(levels - 1)] : [] })
+		assert.deepEqual((await archive.tree(archive.tree(tree(127)))).children, [tree(126)])
+	},
 	async "many calls"(archive) {
 		const text = "x".repeat(3900)
 		assert.ok((await Promise.all(times(scaled(1000), () => archive.count(text)))).every(n => n === 3900))

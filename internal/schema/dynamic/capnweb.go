@@ -3,7 +3,6 @@ package dynamic
 import (
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 
@@ -26,7 +25,7 @@ const (
 	maxExpansion = 64 << 20 // bytes of decoded structs and lists in a browser's call; beyond: the call fails
 
 	// capnweb closes the session if it gets a value with 256 levels, of which a call's arguments and the innermost value take one each.
-	maxPageDepth = 254 // nested structs and lists in a result or a callback's parameters; beyond: the call fails
+	maxPageDepth = 254 // nested structs and lists in a browser's arguments and results; beyond: the call fails
 )
 
 // ErrLong is the error for a value with more text than MaxPage.
@@ -138,7 +137,7 @@ func (capnWeb) readFields(r *Reader, t *Type, to capnp.Struct, object jsontree.V
 			continue
 		}
 		if err := r.Field(f, t, to, v); err != nil {
-			return fmt.Errorf("%s: %w", f.Key, err)
+			return jsontree.Within(f.Key, err)
 		}
 		if f.IsMember() && isNull(f.typ, v) {
 			null = append(null, f)

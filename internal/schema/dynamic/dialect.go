@@ -27,7 +27,7 @@ type Dialect struct {
 	hasDoubles   bool // numbers are those of JavaScript: long ones are rounded, and too large ones are infinite
 	allowsHalves bool // a string may have half of a surrogate pair
 
-	maxNesting   int // objects and lists that a Writer nests
+	maxNesting   int // objects and lists in each other
 	maxText      int // bytes of JSON that a Writer writes
 	maxExpansion int // bytes of structs and lists that a Reader makes
 }
@@ -59,8 +59,13 @@ func (d *Dialect) checkLength(n int) error {
 
 // nest counts an object or a list that w begins.
 func (w *Writer) nest() error {
-	if w.nesting++; w.nesting > w.dialect.maxNesting {
-		return fmt.Errorf("depth limit reached: the value has more than %d levels of JSON", w.dialect.maxNesting)
+	w.nesting++
+	return w.dialect.checkNesting(w.nesting)
+}
+
+func (d *Dialect) checkNesting(n int) error {
+	if n > d.maxNesting {
+		return fmt.Errorf("depth limit reached: the value has more than %d levels of JSON", d.maxNesting)
 	}
 	return nil
 }

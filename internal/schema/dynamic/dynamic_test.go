@@ -13,6 +13,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/examples/stream/files"
+	"github.com/vatwork/vatwork/internal/schema/jsontree"
 	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
@@ -162,5 +163,22 @@ func TestUnknownMember(t *testing.T) {
 	}
 	if _, err := placeNew(s, schema.Value_TypeID, string(text)); err == nil || !strings.Contains(err.Error(), "member 99 of a newer schema") {
 		t.Errorf("passing it back: %v, want an error", err)
+	}
+}
+
+// TestLongInput passes a long name and a long fraction. Both are dismissed without the algorithms that take quadratic time, which
+// would allocate.
+func TestLongInput(t *testing.T) {
+	long, names := strings.Repeat("5", 10_000), []string{"greet", "greetEveryone"}
+	if n := testing.AllocsPerRun(1, func() { Nearest(long, names) }); n > 0 {
+		t.Errorf("Nearest() allocated %v times", n)
+	}
+	v, err := jsontree.Parse([]byte("1."+long), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := Reader{Codec: NewCodec(nil, &CapnWeb)}
+	if n := testing.AllocsPerRun(1, func() { r.digits(v) }); n > 1 {
+		t.Errorf("digits() allocated %v times", n)
 	}
 }

@@ -19,7 +19,11 @@ type Reader struct {
 	// Cap returns a capability, or any other object if t is AnyPointer.
 	Cap func(t *Type, v jsontree.Value) (capnp.Ptr, error)
 
+	// Reserve, if set, is called before each struct and list is allocated, and can refuse.
+	Reserve func(bytes int) error
+
 	exactText bool // see Schemas.ExactText
+	nesting   int  // objects and lists that are open
 	bytes     int  // of structs and lists so far: a few characters can stand for a large struct
 }
 
@@ -42,7 +46,13 @@ func (r *Reader) fields(t *Type, to capnp.Struct, v jsontree.Value) error {
 	if !v.Is('{') {
 		return Want(`an object, as in {"name": "value"}`, v)
 	}
-	return r.dialect.readFields(r, t, to, v)
+	r.nesting++
+	err := r.dialect.checkNesting(r.nesting)
+	if err == nil {
+		err = r.dialect.readFields(r, t, to, v)
+	}
+	r.nesting--
+	return err
 }
 
 // unknownField returns the error for a key that is not among the known ones.
@@ -136,16 +146,30 @@ func (r *Reader) spend(n int, of *Node) error {
 	if err := of.load(); err != nil {
 		return err
 	}
-	if r.bytes += n * (int(of.Size.DataSize) + 8*int(of.Size.PointerCount)); r.bytes > r.dialect.maxExpansion {
+	size := n * (int(of.Size.DataSize) + 8*int(of.Size.PointerCount))
+	r.bytes += size
+	if r.bytes > r.dialect.maxExpansion {
 		return fmt.Errorf("the parameters need more than %d MiB", r.dialect.maxExpansion>>20)
 	}
-	return nil
+	return r.reserve(size)
+}
+
+func (r *Reader) reserve(bytes int) error {
+	if r.Reserve == nil {
+		return nil
+	}
+	return r.Reserve(bytes)
 }
 
 func (r *Reader) list(t *Type, seg *capnp.Segment, v jsontree.Value) (capnp.Ptr, error) {
 	v, isList := r.dialect.elements(v)
 	if !isList {
 		return capnp.Ptr{}, Want("a list, as in [1, 2]", v)
+	}
+	r.nesting++
+	defer func() { r.nesting-- }()
+	if err := r.dialect.checkNesting(r.nesting); err != nil {
+		return capnp.Ptr{}, err
 	}
 	l, err := r.newList(t, seg, v.Len())
 	if err != nil {
@@ -169,7 +193,7 @@ func (r *Reader) list(t *Type, seg *capnp.Segment, v jsontree.Value) (capnp.Ptr,
 			}
 		}
 		if err != nil {
-			return capnp.Ptr{}, fmt.Errorf("[%d]: %w", i, x.Blame(err))
+			return capnp.Ptr{}, jsontree.Within(fmt.Sprintf("[%d]", i), x.Blame(err))
 		}
 		x = x.Next()
 	}
@@ -179,6 +203,13 @@ func (r *Reader) list(t *Type, seg *capnp.Segment, v jsontree.Value) (capnp.Ptr,
 // newList returns a list with n elements of type t.
 func (r *Reader) newList(t *Type, seg *capnp.Segment, n int) (capnp.List, error) {
 	if t.Kind != types.Struct {
+		size := n * int(t.Bits) / 8
+		if t.IsPointer() {
+			size = 8 * n
+		}
+		if err := r.reserve(size); err != nil {
+			return capnp.List{}, err
+		}
 		return t.NewList(seg, int32(n))
 	}
 	if err := r.spend(n, t.Node); err != nil {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -80,7 +81,9 @@ func (r *Reader) digits(v jsontree.Value) string {
 		return text
 	case about == 0: // also 1e-999, as in the C++ library
 		return "0"
-	case isRounded && about == math.Trunc(about):
+	case about != math.Trunc(about): // A big.Rat would take quadratic time to find that out.
+		return text
+	case isRounded:
 		return strconv.FormatFloat(about, 'f', 0, 64)
 	}
 	if exact, ok := new(big.Rat).SetString(text); ok && exact.IsInt() {
@@ -150,12 +153,19 @@ func decodeText(object jsontree.Value) ([]byte, error) {
 	return nil, Want(`a text, or its bytes, as in {"base64": "WsM="}`, object)
 }
 
+func dropSpace(r rune) rune {
+	if unicode.IsSpace(r) {
+		return -1
+	}
+	return r
+}
+
 // newEncoded returns Data from a string in base64 or hex.
 func newEncoded(seg *capnp.Segment, format string, v jsontree.Value) (capnp.Ptr, error) {
 	text, decode, size := v.Raw(), hex.Decode, hex.DecodedLen
 	if format == "base64" {
 		if bytes.ContainsAny(text, " \\") {
-			text = bytes.Join(bytes.Fields(v.Bytes()), nil) // Many programs insert line breaks.
+			text = bytes.Map(dropSpace, v.Bytes()) // Many programs insert line breaks.
 		}
 		text, decode, size = bytes.TrimRight(text, "="), base64.RawStdEncoding.Decode, base64.RawStdEncoding.DecodedLen
 	}

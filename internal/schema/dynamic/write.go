@@ -97,7 +97,7 @@ func (w *Writer) members(t *Type, prefix string, from capnp.Struct) error {
 			err = w.dialect.checkLength(len(w.Text))
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", f.Name, err)
+			return jsontree.Within(f.Name, err)
 		}
 	}
 	if !isKnown {
@@ -251,7 +251,7 @@ func (w *Writer) list(t *Type, l capnp.List) error {
 			err = w.dialect.checkLength(len(w.Text))
 		}
 		if err != nil {
-			return fmt.Errorf("[%d]: %w", i, err)
+			return jsontree.Within(fmt.Sprintf("[%d]", i), err)
 		}
 	}
 	w.nesting--

@@ -37,19 +37,113 @@ func (v Value) Blame(err error) error {
 	return &Error{start, err}
 }
 
+// A pathError is an error with the keys and indexes that lead to its value. Wrapping it once for each level would take
+// quadratic time.
+type pathError struct {
+	names []string // the innermost first
+	err   error
+}
+
+func (e *pathError) Error() string {
+	var b strings.Builder
+	for _, name := range slices.Backward(e.names) {
+		b.WriteString(name)
+		b.WriteString(": ")
+	}
+	return b.String() + e.err.Error()
+}
+
+func (e *pathError) Unwrap() error { return e.err }
+
+// Within returns err with a key or index before its text, as in "name: text". The caller must not use err afterward.
+func Within(name string, err error) error {
+	e, isPath := err.(*pathError)
+	if !isPath {
+		e = &pathError{err: err}
+	}
+	e.names = append(e.names, name)
+	return e
+}
+
 // Parse returns the value that text has in JSON. The value refers to text, which must not change any more.
 func Parse(text []byte, depth int) (Value, error) {
 	d := &Document{Text: text}
-	return Value{d, 0}, d.Load(depth)
+	return Value{d, 0}, d.Parse(depth)
 }
 
 // Parse sets the nodes of d. It uses the memory of an earlier text again. depth is how many objects and arrays can be in each other.
 func (d *Document) Parse(depth int) error {
-	d.nodes = d.nodes[:0]
-	if d.decoder == nil {
-		d.decoder = new(jsontext.Decoder)
+	d.nodes, d.marks = d.nodes[:0], nil
+	if cap(d.nodes) < len(d.Text) { // Growing the tree bit by bit would take five times its size.
+		if n, _ := measure(d.Text); n > cap(d.nodes) {
+			d.nodes = make([]node, 0, n)
+		}
 	}
+	return d.parse(depth)
+}
+
+// Levels returns how deeply the objects and arrays of Cap'n Web are nested in a text. An array has two brackets.
+func Levels(text []byte) int {
+	_, levels := measure(text)
+	return levels
+}
+
+// measure returns how many nodes valid JSON needs at most, and its Levels. It doesn't allocate.
+func measure(text []byte) (nodes, levels int) {
+	nodes = 1
+	halves, most := 0, 0
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '"':
+			i = endOfString(text, i)
+		case ',', ':':
+			nodes++
+		case '{':
+			halves++
+			fallthrough
+		case '[':
+			halves++
+			most = max(most, halves)
+			nodes++
+			if i+1 < len(text) && text[i+1] != '}' && text[i+1] != ']' {
+				nodes++
+			}
+		case '}':
+			halves -= 2
+		case ']':
+			halves--
+		}
+	}
+	return min(nodes, len(text)), most / 2
+}
+
+// endOfString returns the index of the quote that matches the one at start, or the length of the text.
+func endOfString(text []byte, start int) int {
+	for i := start; ; {
+		n := bytes.IndexByte(text[i+1:], '"')
+		if n < 0 {
+			return len(text)
+		}
+		i += 1 + n
+		escapes := 0
+		for text[i-1-escapes] == '\\' {
+			escapes++
+		}
+		if escapes%2 == 0 {
+			return i
+		}
+	}
+}
+
+// parse appends the nodes of the text.
+func (d *Document) parse(depth int) error {
 	in := d.decoder
+	if in == nil {
+		in = new(jsontext.Decoder)
+	}
+	if d.IsLent {
+		d.decoder = in
+	}
 	// Half of a surrogate pair counts as invalid UTF-8. Pages may cut a text there, and commands reject it themselves.
 	in.Reset(bytes.NewBuffer(d.Text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	open := make([]int32, 0, 8) // the objects and arrays around the next value
@@ -89,24 +183,18 @@ func (d *Document) Parse(depth int) error {
 func (d *Document) add(kind byte, text []byte, end int32, open []int32) []int32 {
 	next := int32(len(d.nodes))
 	if kind == '}' || kind == ']' {
-		n := &d.nodes[open[len(open)-1]]
-		n.end, n.next = end, next
+		at := open[len(open)-1]
+		d.nodes[at].end, d.nodes[at+1].end = end, next
 		return open[:len(open)-1]
 	}
 	if len(open) > 0 {
-		d.nodes[open[len(open)-1]].length++
+		d.nodes[open[len(open)-1]+1].start++
 	}
-	n := node{kind: kind, start: end - int32(len(text)), end: end, next: next + 1}
-	switch kind {
-	case '"':
-		n.isEscaped = bytes.IndexByte(text, '\\') >= 0
-		n.start++
-		n.end--
-	case '{', '[':
-		n.start--
-		open = append(open, next)
+	if kind == '{' || kind == '[' {
+		d.nodes = append(d.nodes, node{start: end - 1}, node{})
+		return append(open, next)
 	}
-	d.nodes = append(d.nodes, n)
+	d.nodes = append(d.nodes, node{end - int32(len(text)), end})
 	return open
 }
 
@@ -126,10 +214,10 @@ func (d *Document) explain(err error, in *jsontext.Decoder, open []int32) error 
 		}
 	}
 	for i, name := range slices.Backward(slices.Collect(path.Tokens())) {
-		if i < len(open) && d.nodes[open[i]].kind == '[' {
+		if i < len(open) && (Value{d, open[i]}).Is('[') {
 			name = "[" + name + "]"
 		}
-		err = fmt.Errorf("%.100s: %w", name, err)
+		err = Within(fmt.Sprintf("%.100s", name), err)
 	}
 	return &Error{int(offset), err}
 }
