@@ -23,9 +23,9 @@
 // All streaming calls on a reference share one span on each side, with the attributes vatwork.stream.calls and
 // vatwork.stream.errors. The span ends after ten idle seconds, or when the node stops.
 //
-// Calls propagate the W3C Trace Context keys traceparent and tracestate as metadata, the latter with as many entries as
-// fit into 512 bytes. A tail call has no client span, because its results bypass the vat. Traces continue through vat.Ask
-// and vat.Tell, which have no spans.
+// Calls propagate the W3C Trace Context keys traceparent and tracestate as metadata, the latter with at most 512 bytes: it
+// loses entries over 128 characters first, and then those at its end. A tail call has no client span if its results bypass the
+// vat. Traces continue through vat.Ask and vat.Tell, which have no spans.
 //
 // # Metrics
 //
