@@ -28,6 +28,6 @@ func (l *refusalLog) log(level slog.Level, msg string, args ...any) {
 	}
 	limit, _ := l.limits.LoadOrStore(msg, new(syncutil.LogLimit))
 	if args, ok := limit.(*syncutil.LogLimit).Allow(refusalLines, time.Minute, args...); ok {
-		l.logger.Log(ctx, level, msg, args...)
+		syncutil.CutLong(l.logger).Log(ctx, level, msg, args...)
 	}
 }

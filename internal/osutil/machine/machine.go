@@ -39,8 +39,12 @@ func of(log *slog.Logger) *Machine {
 	if log == nil {
 		return nil
 	}
-	h, _ := log.Handler().(handler)
-	return h.machine
+	h := log.Handler()
+	if wrapper, ok := h.(interface{ Uncut() slog.Handler }); ok { // see syncutil.CutLong
+		h = wrapper.Uncut()
+	}
+	own, _ := h.(handler)
+	return own.machine
 }
 
 type handler struct {

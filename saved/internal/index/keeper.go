@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 )
 
@@ -78,7 +79,7 @@ func (k *Keeper) repeat(ctx context.Context, step func(context.Context) error, s
 	for failures := 0; ctx.Err() == nil; {
 		if err := step(ctx); err != nil {
 			if failures == 5 { // A few are normal while shards move.
-				k.Log.Warn("indexes can't be built: trying again", "kind", k.Kind, "err", err)
+				syncutil.CutLong(k.Log).Warn("indexes can't be built: trying again", "kind", k.Kind, "err", err)
 			}
 			clock.Sleep(ctx, pauses.At(failures))
 			failures++
