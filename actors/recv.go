@@ -7,6 +7,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 	"capnproto.org/go/capnp/v3/server"
+
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 // Recv runs a call after those before it, or rejects it. It does not block.
@@ -25,7 +27,7 @@ func (h *Host) Recv(ctx context.Context, r capnp.Recv) {
 	run := func(ctx context.Context, c *server.Call) error {
 		defer h.Answered(size)
 		if err := context.Cause(ctx); err != nil {
-			return exc.New(exc.Failed, "", "call canceled by its caller: "+err.Error())
+			return &exc.Exception{Type: exc.Failed, Cause: errcode.Errorf("call canceled by its caller: %v", err)}
 		}
 		return h.call(ctx, r.Method, c)
 	}

@@ -55,7 +55,7 @@ func (s *services) check(v *vat.Vat, registry *names.Registry) error {
 		return nil
 	}
 	name := slices.Min(slices.Collect(maps.Keys(s.failed)))
-	return fmt.Errorf("the service %q has failed and will not restart: %s", name, vat.ReasonOf(s.failed[name].err))
+	return errcode.Quoting(fmt.Errorf("the service %q has failed and will not restart: %s", name, vat.ReasonOf(s.failed[name].err)), s.failed[name].err)
 }
 
 // ownNames returns the names that the node itself has published.

@@ -1,8 +1,6 @@
 package exception
 
 import (
-	"fmt"
-
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/errcode"
@@ -10,12 +8,12 @@ import (
 
 // Failed returns an error that makes retries useless.
 func Failed(format string, args ...any) error {
-	return exc.New(exc.Failed, "", fmt.Sprintf(format, args...))
+	return &exc.Exception{Type: exc.Failed, Cause: errcode.Errorf(format, args...)}
 }
 
 // Disconnected returns an error that makes callers try again.
 func Disconnected(format string, args ...any) error {
-	return &exc.Exception{Type: exc.Disconnected, Cause: fmt.Errorf(format, args...)}
+	return &exc.Exception{Type: exc.Disconnected, Cause: errcode.Errorf(format, args...)}
 }
 
 // Unread returns the error of a call that needs an unreadable entry. Callers try again.

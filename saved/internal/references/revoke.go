@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -184,7 +186,7 @@ func (s *Store) cleanUp(ctx context.Context, l *lease.Lease) (areBusy bool, err 
 			continue
 		}
 		if err := k.callRemove(ctx, o); err != nil {
-			s.Logger.Error("cleaning up after a saved object failed, and is tried again", "kind", k.Name, "object", storeapi.ObjectName(o.ID), "err", err)
+			syncutil.CutLong(s.Logger).Error("cleaning up after a saved object failed, and is tried again", "kind", k.Name, "object", storeapi.ObjectName(o.ID), "err", err)
 			continue
 		}
 		if err := l.Set(context.WithoutCancel(ctx), database.Entry{Key: removedObjects + o.ID}); err != nil {
@@ -198,7 +200,7 @@ func (s *Store) cleanUp(ctx context.Context, l *lease.Lease) (areBusy bool, err 
 func (k *Kind) callRemove(ctx context.Context, o *storage.Object) (err error) {
 	defer func() {
 		if x := recover(); x != nil {
-			err = fmt.Errorf("panic: %v\n%s", x, debug.Stack())
+			err = errcode.Errorf("panic: %v\n%s", x, debug.Stack())
 		}
 	}()
 	return k.Remove(ctx, o)

@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -46,7 +47,7 @@ func (e *Driver) Inquire(w Waiter, d graph.Destination) {
 func (x *inquiry) Returned() turns.Task {
 	if failure := x.Results.Failure(); failure != nil {
 		if e := fault.ExceptionOf(failure); e.Type == rpc.Overloaded { // An actor that doesn't serve fails its health check.
-			x.why = errors.New(e.Reason)
+			x.why = errcode.Errorf("%v", e)
 		}
 	} else if content, ok := x.Results.Content().(*wire.Content); ok {
 		root, _ := content.Message().Root() // Unreadable results give no reason.

@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -71,7 +72,7 @@ func (e *Engine) Losses() (err error) {
 		err = errors.Join(err, fmt.Errorf("%d values for web pages were dropped, because the pages had stalled: %w", n, rpc.ErrClosed))
 	}
 	if first := e.drain.refusal.Load(); first != nil {
-		err = errors.Join(err, fmt.Errorf("calls of Shutdown methods or callbacks were refused, such as %v: %w", *first, rpc.ErrClosed))
+		err = errors.Join(err, errcode.Errorf("calls of Shutdown methods or callbacks were refused, such as %v: %w", *first, rpc.ErrClosed))
 	}
 	return err
 }

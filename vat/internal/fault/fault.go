@@ -166,7 +166,7 @@ func OfCall(m *capnp.Method, host string, err error) error {
 // ExplainWait adds why, which may be nil, to the error of a call that was given up.
 func ExplainWait(err, why error) error {
 	if why != nil && exc.TypeOf(err) != exc.Disconnected {
-		return &exc.Exception{Type: exc.TypeOf(err), Cause: fmt.Errorf("%w (calls wait now: %v)", errors.Unwrap(err), why)}
+		return &exc.Exception{Type: exc.TypeOf(err), Cause: errcode.Errorf("%w (calls wait now: %v)", errors.Unwrap(err), why)}
 	}
 	return err
 }

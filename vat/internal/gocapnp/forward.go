@@ -2,11 +2,11 @@ package gocapnp
 
 import (
 	"context"
-	"fmt"
 	"math"
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
@@ -35,7 +35,7 @@ func (a *Adapter) forward(ctx context.Context, r capnp.Recv, to target) capnp.Pi
 func copyArgs(to, from capnp.Struct) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("a capability in the parameters was released before the call was sent: %v", p)
+			err = errcode.Errorf("a capability in the parameters was released before the call was sent: %v", p)
 		}
 	}()
 	return to.CopyFrom(from)

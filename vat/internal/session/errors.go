@@ -50,7 +50,7 @@ func exception(err error) *rpc.Exception {
 	if exc, ok := err.(*rpc.Exception); ok {
 		return exc
 	}
-	return &rpc.Exception{Type: rpc.Failed, Reason: err.Error(), Cause: err}
+	return rpc.Wrap(rpc.Failed, err)
 }
 
 // disconnected returns the exception for something that is lost with a connection, or that a limit
@@ -59,5 +59,5 @@ func disconnected(err error) *rpc.Exception {
 	if exc, ok := err.(*rpc.Exception); ok && (exc.Type == rpc.Disconnected || exc.Type == rpc.Overloaded) {
 		return exc
 	}
-	return &rpc.Exception{Type: rpc.Disconnected, Reason: err.Error(), Cause: err}
+	return rpc.Wrap(rpc.Disconnected, err)
 }
