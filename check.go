@@ -12,7 +12,7 @@ import (
 
 // Check reports the errors from Start that can be detected in advance: it validates the settings, the files they name
 // and the data directory, and briefly listens on each address. It creates nothing and contacts no one. If a node is
-// already using the data directory, its addresses may be in use.
+// already using the data directory, its addresses may be in use. Warnings about the settings go to Logger.
 func (c Config) Check() error {
 	cfg, lists, err := c.complete()
 	if err != nil {

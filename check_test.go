@@ -3,6 +3,7 @@ package vatwork
 import (
 	"errors"
 	"io/fs"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -58,6 +59,30 @@ func TestCheckFindsErrorsOfStart(t *testing.T) {
 				t.Errorf("Check() = %v, want the error of Start: %v", err, startErr)
 			}
 		})
+	}
+}
+
+// TestCheckWarnsOfLoopback shows which addresses make Check warn that other machines can't call the node. None is an error.
+func TestCheckWarnsOfLoopback(t *testing.T) {
+	base := configure(t, "n")
+	running, _ := start(t, base) // Advertised addresses need fixed ports, and Check accepts those of a running node.
+	for _, tt := range []struct {
+		advertise, advertiseGossip string
+		warns                      bool
+	}{
+		{"", "", false},
+		{"", "192.0.2.1:7946", true},
+		{"localhost:4711", "192.0.2.1:7946", true},
+		{"192.0.2.1:4711", "192.0.2.1:7946", false},
+		{"node.example:4711", "192.0.2.1:7946", false},
+	} {
+		var log strings.Builder
+		cfg := base
+		cfg.Listen, cfg.Gossip, cfg.Open = running.Vat().Addrs()[0][len("tcp!"):], running.Member().GossipAddr(), true
+		cfg.Advertise, cfg.AdvertiseGossip, cfg.Logger = tt.advertise, tt.advertiseGossip, slog.New(slog.NewTextHandler(&log, nil))
+		if err := cfg.Check(); err != nil || strings.Contains(log.String(), "can't call this node") != tt.warns {
+			t.Errorf("Check() with %+v = %v, and logs %q", tt, err, &log)
+		}
 	}
 }
 
