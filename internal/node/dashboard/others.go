@@ -30,6 +30,9 @@ type memberInfo struct {
 	version    uint64               // of its handoffs
 	references []reference          // nil: the member has not listed them
 	hasMore    bool                 // references
+
+	objects      *insightapi.ObjectStatus // nil unless the latest question was about them
+	hidesObjects bool                     // It runs an earlier version, or hides its activity.
 }
 
 // An answer says how a member answered the latest question.
@@ -148,6 +151,13 @@ func (s *sampler) askViews(ctx context.Context, id transport.VatID, t *memberInf
 		}
 		isMore = t.latest == answerNone && count == handoffs.MaxAnswer // Only the first question gets all records at once.
 	}
+	t.objects = nil
+	if views["objects"] {
+		s.sent(id)
+		if err := askObjects(ctx, member, t); err != nil {
+			return err
+		}
+	}
 	if !views["references"] {
 		return nil
 	}
@@ -162,6 +172,22 @@ func (s *sampler) askViews(ctx context.Context, id transport.VatID, t *memberInf
 		r.Holder, r.Introducer, r.Object = format.Cut(r.Holder), format.Cut(r.Introducer), format.Cut(r.Object)
 		t.references[i] = reference{r, id}
 	}
+	return nil
+}
+
+// askObjects asks a member about its durable objects. A member of an earlier release can't tell, but answers the other questions.
+func askObjects(ctx context.Context, member insightapi.Insight, t *memberInfo) error {
+	status, err := member.Objects(ctx)
+	t.hidesObjects = exc.IsType(err, exc.Unimplemented)
+	if t.hidesObjects {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	status.Owners, _ = first(status.Owners, maxTold)
+	status.Messages, _ = first(status.Messages, insightapi.MaxStuck)
+	status.Reminders, _ = first(status.Reminders, insightapi.MaxStuck)
+	t.objects = &status
 	return nil
 }
 

@@ -2,11 +2,14 @@ package keyed
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
@@ -29,7 +32,7 @@ func (s *Service) longestOverdue() time.Duration {
 	oldest := now
 	for _, x := range s.slots.Slots() {
 		for _, a := range x.alarms {
-			oldest = a.oldestTask(oldest)
+			a.eachTask(func(rem reminder) { oldest = earlier(oldest, rem.due()) })
 			if ctx.Err() == nil && s.slots.Err() == nil {
 				a.refreshFailing(ctx, oldest)
 			}
@@ -41,18 +44,74 @@ func (s *Service) longestOverdue() time.Duration {
 	return now.Sub(oldest)
 }
 
-// oldestTask returns when the oldest reminder with a task was due, if that was before limit, and otherwise limit.
-func (a *alarm) oldestTask(limit time.Time) time.Time {
+// eachTask calls f for the reminders that are waiting or running. f must not block.
+func (a *alarm) eachTask(f func(reminder)) {
 	a.slot.service.waking.Lock()
 	defer a.slot.service.waking.Unlock()
 	for _, o := range a.objects {
 		for _, t := range o.tasks {
 			if !t.hastens {
-				limit = earlier(limit, t.due())
+				f(t.reminder)
 			}
 		}
 	}
-	return limit
+}
+
+// A lateReminder is a reminder and its queue.
+type lateReminder struct {
+	reminder
+	alarm *alarm
+}
+
+// lateReminders are the oldest of the reminders that were due before a time, oldest first.
+type lateReminders struct {
+	list   []lateReminder
+	before time.Time // moves back once the list is full
+}
+
+func (l *lateReminders) add(a *alarm, rem reminder) {
+	if !rem.due().Before(l.before) || slices.ContainsFunc(l.list, func(o lateReminder) bool { return o.id == rem.id && o.name == rem.name }) {
+		return
+	}
+	at, _ := slices.BinarySearchFunc(l.list, rem.due(), func(o lateReminder, due time.Time) int { return o.due().Compare(due) })
+	l.list = slices.Insert(l.list, at, lateReminder{rem, a})
+	if len(l.list) >= insightapi.MaxStuck {
+		l.list = l.list[:insightapi.MaxStuck]
+		l.before = l.list[len(l.list)-1].due()
+	}
+}
+
+// overdueReminders returns the oldest reminders that longestOverdue sees. Of those that are backing off, that is one per queue.
+func (s *Service) overdueReminders() (all []insightapi.StuckWork, isComplete bool) {
+	ctx, cancel := context.WithTimeout(s.running, scrapeTimeout)
+	defer cancel()
+	mayRead := func() bool { return ctx.Err() == nil && s.slots.Err() == nil }
+	now := s.clock.Now()
+	late := lateReminders{before: now.Add(-overdueAfter)}
+	for _, x := range s.slots.Slots() {
+		for _, a := range x.alarms {
+			a.eachTask(func(rem reminder) { late.add(a, rem) })
+			if mayRead() {
+				a.refreshFailing(ctx, late.before)
+			}
+			if rem := a.failing.oldest.Load(); rem != nil {
+				late.add(a, *rem)
+			}
+		}
+	}
+	for _, rem := range late.list {
+		name := storeapi.ObjectName(rem.id)
+		if mayRead() {
+			if o, _ := storage.GetObject(ctx, rem.alarm.slot, rem.id); o != nil && o.Kind != "" {
+				name = o.Kind + "/" + o.Key
+			}
+		}
+		all = append(all, insightapi.StuckWork{
+			Object: []byte(name), Name: []byte(rem.name), Since: rem.due().UnixNano(), Age: int64(now.Sub(rem.due())),
+			IsRunning: rem.alarm.isRunning(rem.reminder), Failures: uint32(rem.attempts), LastError: s.failures.last(rem.reminder),
+		})
+	}
+	return all, mayRead()
 }
 
 // A failingCache holds the oldest failed reminder of a queue, so that scrapes read nothing while no reminder fails.

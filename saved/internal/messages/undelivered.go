@@ -194,6 +194,14 @@ func (o *Outbox) DropFirst(ctx context.Context, from route.Address, number uint6
 // overdueAfter is the age at which a message counts as stuck.
 const overdueAfter = time.Second
 
+// isStuck reports whether the pair's first message is overdue or has failed.
+func (p *pair) isStuck(now int64) bool {
+	if p.state == idle || len(p.messages) == 0 {
+		return false
+	}
+	return p.setback != nil && p.setback.failures > 0 || time.Duration(now-p.messages[0].sent) > overdueAfter
+}
+
 // Stuck returns the first message of each pair in memory, if that matches, and is overdue or has failed. If retry is set,
 // it also ends their pauses.
 func (o *Outbox) Stuck(ctx context.Context, by storeapi.MessageFilter, retry bool) (all []storeapi.StuckMessage, _ error) {
@@ -205,13 +213,10 @@ func (o *Outbox) Stuck(ctx context.Context, by storeapi.MessageFilter, retry boo
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range o.pairs {
-		if p.state == idle || len(p.messages) == 0 || !f.matchesPair(p.pairKey) || !f.matchesMethod(p.messages[0].method.Value()) {
+		if !p.isStuck(now.UnixNano()) || !f.matchesPair(p.pairKey) || !f.matchesMethod(p.messages[0].method.Value()) {
 			continue
 		}
 		first, s := p.messages[0], cmp.Or(p.setback, &setback{})
-		if s.failures == 0 && now.Sub(storeapi.Time(first.sent)) <= overdueAfter {
-			continue
-		}
 		if retry && p.state == paused {
 			c.retryEarlyLocked(p)
 		}

@@ -22,6 +22,9 @@ interface Insight {
 
   references @2 () -> (references :List(Reference), hasMore :Bool);
   # Returns which vats can call the objects of the node. Those with names come first.
+
+  objects @3 () -> (status :ObjectStatus);
+  # Earlier releases don't implement it.
 }
 
 struct Session {
@@ -38,4 +41,33 @@ struct Reference {
   introducer @1 :Text;      # the id of the vat that has handed the reference over. Empty: the node has given it
   object @2 :Text;          # a name
   times @3 :UInt32;         # how many there are of the same kind
+}
+
+struct ObjectStatus {
+  # What a node knows about its durable objects. It is empty if the node serves none.
+
+  owners @0 :List(Text);            # the vat ids of the nodes that own shards
+  shards @1 :List(UInt16);          # for each shard, its owner's position in owners, counted from 1, or 0 if it has no owner
+  version @2 :UInt64;               # of the shards' assignment; it grows when a node takes shards
+  databaseError @3 :Text;           # empty while the database works
+  active @4 :UInt64;                # objects in memory
+  maxActive @5 :UInt64;
+  undelivered @6 :UInt64;           # messages from the node's objects
+  messages @7 :List(StuckWork);     # the oldest stuck ones, oldest first
+  reminders @8 :List(StuckWork);    # the same for overdue reminders
+  isPartial @9 :Bool;               # the node has not read all of its messages and reminders yet
+}
+
+struct StuckWork {
+  # A durable message or a reminder.
+
+  object @0 :Data;                  # the sender or the reminder's object, as KIND/KEY. A key can have any bytes
+  receiver @1 :Data;                # of a message
+  name @2 :Data;                    # of the method or reminder
+  age @3 :Int64;                    # since it was sent or due, in nanoseconds
+  isRunning @4 :Bool;
+  queued @5 :UInt32;                # messages from the sender to the receiver, including this one
+  failures @6 :UInt32;
+  lastError @7 :Text;
+  since @8 :Int64;                  # when it was sent or due, in nanoseconds since 1970, for a stable order
 }

@@ -47,6 +47,15 @@ func (x Insight) References(ctx context.Context) (references []Reference, hasMor
 	return ref.Structs[Reference](r, 0), r.Bool(0), r.Err()
 }
 
+// Earlier releases don't implement it.
+func (x Insight) Objects(ctx context.Context) (status ObjectStatus, err error) {
+	c := ref.Begin(ctx, x.Ref, &insight_objects, capnp.ObjectSize{}, 0)
+	r := c.Wait()
+	defer c.End()
+	status.ReadCapnp(r.Struct(0))
+	return status, r.Err()
+}
+
 // InsightServer has the methods of an object.
 type InsightServer interface {
 	// Returns the sessions with other members, the busiest first, and the ids of members that do not answer the node.
@@ -57,6 +66,8 @@ type InsightServer interface {
 	Handoffs(ctx context.Context, after uint64) (records []string, version uint64, now int64, err error)
 	// Returns which vats can call the objects of the node. Those with names come first.
 	References(ctx context.Context) (references []Reference, hasMore bool, err error)
+	// Earlier releases don't implement it.
+	Objects(ctx context.Context) (status ObjectStatus, err error)
 }
 
 // NewInsight returns a reference to a new object, which runs its calls one at a time.
@@ -101,6 +112,15 @@ func InsightMethods(all []ref.Method, s InsightServer) []ref.Method {
 			r := c.Results(capnp.ObjectSize{DataSize: 8, PointerCount: 1}, 0)
 			ref.SetStructs(r, 0, references)
 			r.SetBool(0, hasMore)
+			return r.Err()
+		}),
+		ref.Handle(&insight_objects, func(ctx context.Context, c *ref.Incoming) error {
+			status, err := s.Objects(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetNested(0, status.CapnpSize(), status.WriteCapnp)
 			return r.Err()
 		}),
 	)
@@ -168,10 +188,111 @@ func (x *Reference) WriteCapnp(w ref.Writer) {
 	w.SetUint32(0, x.Times)
 }
 
+// What a node knows about its durable objects. It is empty if the node serves none.
+type ObjectStatus struct {
+	// the vat ids of the nodes that own shards
+	Owners []string
+	// for each shard, its owner's position in owners, counted from 1, or 0 if it has no owner
+	Shards []uint16
+	// of the shards' assignment; it grows when a node takes shards
+	Version uint64
+	// empty while the database works
+	DatabaseError string
+	// objects in memory
+	Active    uint64
+	MaxActive uint64
+	// messages from the node's objects
+	Undelivered uint64
+	// the oldest stuck ones, oldest first
+	Messages []StuckWork
+	// the same for overdue reminders
+	Reminders []StuckWork
+	// the node has not read all of its messages and reminders yet
+	IsPartial bool
+}
+
+func (*ObjectStatus) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 40, PointerCount: 5}
+}
+
+func (x *ObjectStatus) ReadCapnp(r ref.Reader) {
+	x.Owners = r.Texts(0)
+	x.Shards = ref.Numbers[uint16](r, 1)
+	x.Version = r.Uint64(0)
+	x.DatabaseError = r.Text(2)
+	x.Active = r.Uint64(8)
+	x.MaxActive = r.Uint64(16)
+	x.Undelivered = r.Uint64(24)
+	x.Messages = ref.Structs[StuckWork](r, 3)
+	x.Reminders = ref.Structs[StuckWork](r, 4)
+	x.IsPartial = r.Bool(256)
+}
+
+func (x *ObjectStatus) WriteCapnp(w ref.Writer) {
+	w.SetTexts(0, x.Owners)
+	ref.SetNumbers(w, 1, x.Shards)
+	w.SetUint64(0, x.Version)
+	w.SetText(2, x.DatabaseError)
+	w.SetUint64(8, x.Active)
+	w.SetUint64(16, x.MaxActive)
+	w.SetUint64(24, x.Undelivered)
+	ref.SetStructs(w, 3, x.Messages)
+	ref.SetStructs(w, 4, x.Reminders)
+	w.SetBool(256, x.IsPartial)
+}
+
+// A durable message or a reminder.
+type StuckWork struct {
+	// the sender or the reminder's object, as KIND/KEY. A key can have any bytes
+	Object []byte
+	// of a message
+	Receiver []byte
+	// of the method or reminder
+	Name []byte
+	// since it was sent or due, in nanoseconds
+	Age       int64
+	IsRunning bool
+	// messages from the sender to the receiver, including this one
+	Queued    uint32
+	Failures  uint32
+	LastError string
+	// when it was sent or due, in nanoseconds since 1970, for a stable order
+	Since int64
+}
+
+func (*StuckWork) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 32, PointerCount: 4}
+}
+
+func (x *StuckWork) ReadCapnp(r ref.Reader) {
+	x.Object = r.Data(0)
+	x.Receiver = r.Data(1)
+	x.Name = r.Data(2)
+	x.Age = r.Int64(0)
+	x.IsRunning = r.Bool(64)
+	x.Queued = r.Uint32(12)
+	x.Failures = r.Uint32(16)
+	x.LastError = r.Text(3)
+	x.Since = r.Int64(24)
+}
+
+func (x *StuckWork) WriteCapnp(w ref.Writer) {
+	w.SetData(0, x.Object)
+	w.SetData(1, x.Receiver)
+	w.SetData(2, x.Name)
+	w.SetInt64(0, x.Age)
+	w.SetBool(64, x.IsRunning)
+	w.SetUint32(12, x.Queued)
+	w.SetUint32(16, x.Failures)
+	w.SetText(3, x.LastError)
+	w.SetInt64(24, x.Since)
+}
+
 var (
 	insight_sessions   = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 0, InterfaceName: "insight.capnp:Insight", MethodName: "sessions"}
 	insight_handoffs   = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 1, InterfaceName: "insight.capnp:Insight", MethodName: "handoffs"}
 	insight_references = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 2, InterfaceName: "insight.capnp:Insight", MethodName: "references"}
+	insight_objects    = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 3, InterfaceName: "insight.capnp:Insight", MethodName: "objects"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -180,17 +301,23 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqsVl9oHNUXPt+9M7vbskkzv13KDxVWrUhbJUlbpFhakw2p2GoxN1asJQUnO3ez0+7ObGcmiULD6lPfhIKCUsUKiSgoajGavkgpiAiKIr6IiAYRKVqhvtuR
-u7Mzsyk2JrRPe/98957zffc7Z3awwYa1HT2znJjYqmfCh7fNXVy4+ssSIUescIh5hQvYXVjGbmLh6X3lU7/f9tASGb08BRIK37Pzhf0sS1Qos88Ln6lRWB38
-7qe5E4e/JWMziLQs0a5lthOkhad/fPF5/O/UQrSjK/SuM3wPCIVf2Swh3HLsz/vLWy79TWIzkrN8pwK8zIcI4ddnHpSfPPnhogIwIh0KcUGLruDvE8Ijo2PZ
-x7bPv9UV/QttREXffu74D9fmWl92Lo/O2vpBdfYrTYV/9Pa904NvXP6GRC+0lGcbWbiaOV84qaszDf0pEMKJs5nha2df+EOh0YXmCn0le6lwJaNGlzO/EULb
-CaTnmHV9wHEtOWCZfm3SNT1rwHZ8e6oWmE07HvZXzKbTJBJ5oEt5YyTNz+gZScMbG8ZbB6KjrSek79uuE47LqvSkUyFIkQMLf77vuS19rXc+JdHHUL4T4eJo
-7734eHCZxB0M5VEgT2TgaBinQ7xpE6nVHfgL4ZQd1KYn+ysZtzEwYwazrnci+Y2p/SuzUpsaUXxxP5Xa9BJBMmsVZE+HI9EYIPJc77IaYmcZ4iAx40AWqZcQ
-e8bYp/YeyIIlJkHsCWPbUWLGXdnQjwT0iWgYYc10LLda7cy8WFQu/WGMAQkpxBmW2vOEXG695Prj+PeMmZ7Z8LuE4zcCltrIWxFzXPrT9QC+yHGNSAORse0g
-kdjKIUYZDKCoKsco7yESeznEEYZuxdBLGONAX+pUglocqpp2XVrxfp6YGv4ntfGhdkI3wy1+wURPoSXcenYSiRyHKDKUzGogPWwghg03ziy97aZFT65KRM8n
-ie0fIRLDHGKCIdb8abV2mEM8w2AwFFX7M47dTSSOcAiLoeXJiutZ/nUit2akp9SMqWUddxY6MehroHkLHiAuGhk9AW+LFm31rIps+LRqZ1ljUCVvth6s8PTR
-1NOJpUc6ln6ErSz01NNJw4083aqZ/iHXkwAxoEtMbdVc6kFU1Ovtfp3OHnW//ydcXt1OJF7iEOdSLq+r8nyFQ8x3WeVNBXyNQ7zNYHBWBCcyFlR1z3OIDxgM
-jRWhERnvjROJdznEEoOh8yJ0ImNRIT/iEBcZNjWl9Nr+yhOGbP/xpnRiFTb50gmwkRg2khKyIu0ZaanekKy504512LMJzaTcatL0rPKUq3DXlyBi/qXo07Z+
-6TofQ16RSru+RDtT6TTBIWpdvU0qc1gcoqnEY5F4DYWscYiAATzS7qTqHnUO8SzDUM2tW6kmKkfPtaaVgVKh3MnjshLE01JgN6Sv/msh18WWrUi5IumfAAAA
-///wa9ht
+eNqsVm2IHVcZfp9z5n41+zXObUnUcFsTJFlLvmxpujTu3nWjTYztnnsTEkMCzt57du9k787dzMzdVGjYFoQifiGKqFWskIiCoilG80dpI0VEoSqCXxQVf6hU
+xUqUBGxH3pk7H5s2MWn669555jln3vd5n/c9Z8e4MWXsHP6VQULtLhTD92w9/czZl/50gVAmYW2UnuWIw9Y5cR+J8Ik99UdffPO7LpA5IjMiwfq5fNq6XZaI
+3mnKEqzv899wfscvf3968eAvyLwDRAa//Y3cBTLCJ174xGN406Nn4zcFwa8+YkyAYL0gTxHCTcf/cXd908WXSd2BdK2xiwkfNyYJ4fOful9/79C580wQRAUw
+41wh3sL4FiE8MjNbOjB+5qu5rz9bmOavjz914nevnF796WDzeK1d3M9rnyvw5y+tf37f6uXL+bUni+O89qMvHnjoR8d/8utB5NHSZ4tRYP0iB/a+tzzQ3/Hl
+v/6M1AiMTKOIae0tP209V4zXHAYhPPZkceqVJx//G7ORY7N+Vr1y0aqX+d+e8p8J4Xt//FDls+/+5A+ZXMiRC0y5su631p4Kb31/5T5BCLccu3D5C58+9J+r
+A+FsrJ0jF60r65j973UhB+K4gfZcu1vY7vbaenvb9jtzPdtrb3dc31noBPayk/zd1rKX3WUiVQVyjrhrOsvd3DidpWZuaGShmxtOZJGZGxqr++JNV5va952e
+Gzb0vPa02yLo8OG5E7oVNAMatYO+HzaDfmvxcM8jLKoyRPiHd3xo09jq139AakygfifC8zMjb8d3d/yR1FsF6jPAEJGJo2GSA8llh4jRnfgXwgUn6PTntrWK
+vaXtK3Zwquctpr+JHq8pRy3SgyjZeBvVIk1SFYs3quLEIH2iWUCNyUKubZB0iXlyPwnTKSHrCyT+N4/zu0MliNTwSPxt7jtKwqyXIFNDI/Gvee80CXNrKfRj
+3X0imkLYsd12b35+8OQltZDan8JqLyqHP4VZIE0dSR616DmVoHyzEmxLItk8a3v2kp+TV16LWIuYb8Q3G9rvdwP4qiwNIgNE5tb9RGqLhJoRMIEqzwqzPkGk
+HpBQRwTy2mGEMCuBsawJCAxOzttOV7eT90Mk+O//Ta0xGQV0K7kltUz1VEaa2/AuIlWWUFWBmj0faA8VEqhcO7Jst1sWPd0qFX0oDWzvNJGaklDHBBLNP8DY
+QQn1QQFToMoD3zz+NiJ1REK1BVY93ep5bf8qkVdXtMdqJqmV3N4pFEigcANpvgEFSNpHxyWQkWjxq+HrMpd8uu78ucGPsrylbrDG00czT6eWnh5Y+kGxtuUz
+T6ezPPb0asf239/zNEACyIlpXDeWbhA3dZzZ0E2nNpg/mUTXJ43eok2TndLQ8/0zkfXPpB/w8YSx7JQjYOzaHss2rq212I0fG4PTMj421qdhfX6cSH1GQj2V
+lfdLHOrnJNSZXPd8hYlflFBfEzClqEISmWd54J2RUN8WMA1RhUFkfrNBpL4hoS4ImAVZRYHIPM/M70ioZwRGl7X2opYbIkw6/sPL2k2MMeprN8BtJHAbsbda
+2lnRbR6XKdbru+2DnkNYTidQR9teu77QY97VUwlJ/rX4unDz0g0uGLKl4yM30c5mnY5JqE5u3Gvul7aEWmbxRCzeEjM7EioQgIy1O8kDtSuhHhGY7PS67UwT
+jtHrtfvcU5lQsQmSx1rgLGmfb9wo57KtrAm5pW9+LAyuULXIopzwliRhq4IJoqYBieadyHK2Nkb4esbvgQDirK2dmCZq3s3wbmSuse6FR9S8h/Epxg1ExrH2
+RNvsZnyG8YKIvGPV0SBqTjF+gPGirKJIZO3DHFHzQcYPMl6S1ejOrLCfqDnLeJfxslFFmchyon06jH8YAndVUEWFyHo8wh9j/GMQmOydcrV39dEw6Xfs3IFR
+eu0DI2zbgT1n+5pqez2vlxXPbgXOik5pS/YjdUYIGdZ327rrrGgqebqdMbXv2wt67Y0hvQ/H0zX09JLjtrVH8K9NcvxZ2wscm9B91RgWa2of2IHsv64hE9+3
+pbfIxtmcdsrf2f9/kVCXcp3yEo+Ef0qo/+Y65QqPmUsSDWSd8jIf3JclmkbklqnYLeCqNbhoQ8gGTd6jY5FZjNgsw5EphhhfnzfL7VHxq6mnyzI2y0bsSjy9
+OTJF3H3DJDCcTSaPyzLARl17SScPJXtBZzcHv9F3XcclLCTKT57s675up/3Ld76+F5c5wbq2H7CLCKmPar7jtvSrriRijfzeIv0vAAD//0V1T08=
 `
