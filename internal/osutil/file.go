@@ -53,8 +53,11 @@ func ReadSmall(path string, limit int64) ([]byte, error) {
 
 // CreateFile writes a file that only this user can access: whole or not at all, even if the machine crashes. It does nothing if there is one
 // already.
-func CreateFile(path string, text []byte) error {
-	return writeFile(path, text, func(temp, path string) error {
+func CreateFile(path string, text []byte) error { return CreateFileWith(path, writing(text)) }
+
+// CreateFileWith is like CreateFile, for content that fill writes to a temporary file.
+func CreateFileWith(path string, fill func(*os.File) error) error {
+	return writeFile(path, fill, func(temp, path string) error {
 		if err := os.Link(temp, path); !errors.Is(err, fs.ErrExist) { // Link never replaces a file, and Rename does.
 			return err
 		}
@@ -63,10 +66,17 @@ func CreateFile(path string, text []byte) error {
 }
 
 // ReplaceFile is like CreateFile, but replaces the file.
-func ReplaceFile(path string, text []byte) error { return writeFile(path, text, os.Rename) }
+func ReplaceFile(path string, text []byte) error { return writeFile(path, writing(text), os.Rename) }
+
+func writing(text []byte) func(*os.File) error {
+	return func(f *os.File) error {
+		_, err := f.Write(text)
+		return err
+	}
+}
 
 // writeFile writes a temporary file, and lets place put it at path.
-func writeFile(path string, text []byte, place func(temp, path string) error) error {
+func writeFile(path string, fill func(*os.File) error, place func(temp, path string) error) error {
 	dir := filepath.Dir(path)
 	f, err := os.CreateTemp(dir, ".vatwork-*") // with mode 0600
 	if err != nil {
@@ -74,7 +84,7 @@ func writeFile(path string, text []byte, place func(temp, path string) error) er
 	}
 	defer os.Remove(f.Name())
 	if err = MakePrivate(f.Name()); err == nil {
-		_, err = f.Write(text)
+		err = fill(f)
 	}
 	if err := errors.Join(err, syncFile(f), f.Close()); err != nil {
 		return err
@@ -83,6 +93,36 @@ func writeFile(path string, text []byte, place func(temp, path string) error) er
 		return err
 	}
 	return SyncFolder(dir)
+}
+
+// Overwrite is like os.WriteFile with mode 0666: it writes in place, which keeps a file's owner, mode and links. If the
+// text doesn't fit on the disk, a new file is removed, and an existing one gets its earlier content back.
+func Overwrite(path string, text []byte) error {
+	info, err := os.Stat(path)
+	isNew := errors.Is(err, fs.ErrNotExist)
+	if err == nil && !info.Mode().IsRegular() {
+		return os.WriteFile(path, text, 0o666)
+	}
+	old, _ := os.ReadFile(path)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o666) // Without O_TRUNC, the file keeps the room for old.
+	if err != nil {
+		return err
+	}
+	set := func(text []byte) error {
+		if _, err := f.WriteAt(text, 0); err != nil {
+			return err
+		}
+		return f.Truncate(int64(len(text)))
+	}
+	if err = set(text); err != nil {
+		_ = set(old) // This fails only where overwriting takes new room.
+	}
+	if err = errors.Join(err, f.Close()); err != nil && isNew {
+		if target, err := filepath.EvalSymlinks(path); err == nil {
+			_ = os.Remove(target)
+		}
+	}
+	return err
 }
 
 // SyncFolder makes sure that the names of new files survive a crash.

@@ -32,21 +32,34 @@ func TestWriteFile(t *testing.T) {
 	}
 	want("third")
 
+	if withRoom(t, 1, func() error { return ReplaceFile(path, []byte("fourth")) }) == nil {
+		t.Error("ReplaceFile() = nil without room for the text")
+	}
+	want("third")
+
+	for _, name := range []string{path, path + ".new"} {
+		if withRoom(t, 6, func() error { return Overwrite(name, []byte("the fifth")) }) == nil {
+			t.Errorf("Overwrite(%s) = nil without room for the text", name)
+		}
+		want("third")
+	}
+	if err := Overwrite(path, []byte("6th")); err != nil {
+		t.Fatal(err)
+	}
+	want("6th")
+}
+
+// withRoom calls f while files can have at most the given size.
+func withRoom(t *testing.T, size uint64, f func() error) error {
 	signal.Ignore(syscall.SIGXFSZ)
 	defer signal.Reset(syscall.SIGXFSZ)
 	var before syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_FSIZE, &before); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 1, Max: before.Max}); err != nil {
+	if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: size, Max: before.Max}); err != nil {
 		t.Fatal(err)
 	}
-	err := ReplaceFile(path, []byte("fourth"))
-	if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &before); err != nil {
-		t.Fatal(err)
-	}
-	if err == nil {
-		t.Error("ReplaceFile() = nil without room for the text")
-	}
-	want("third")
+	defer syscall.Setrlimit(syscall.RLIMIT_FSIZE, &before)
+	return f()
 }

@@ -54,12 +54,29 @@ func (o output) check(path string) error {
 }
 
 // create opens path for writing in place, so it can also be a pipe or a terminal.
-func (o output) create(path string) (*os.File, error) {
+func (o output) create(path string) (io.WriteCloser, error) {
 	if err := o.check(path); err != nil {
 		return nil, err
 	}
-	return os.Create(path)
+	f, err := os.Create(path)
+	if err != nil {
+		return nil, err
+	}
+	return wholeFile{f}, nil
 }
+
+// A wholeFile becomes empty when a write fails. The next run would refuse to replace half of an output.
+type wholeFile struct{ file *os.File }
+
+func (f wholeFile) Write(b []byte) (int, error) {
+	n, err := f.file.Write(b)
+	if err != nil {
+		_ = f.file.Truncate(0) // It fails for a pipe.
+	}
+	return n, err
+}
+
+func (f wholeFile) Close() error { return f.file.Close() }
 
 // replace writes a private file. It takes the place of an earlier one once write has succeeded and the bytes are on disk.
 func (o output) replace(path string, write func(io.Writer) error) error {

@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vatwork/vatwork/cmd/node/internal/soak"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 const soakTitle = "# A soak test\n"
@@ -60,12 +60,10 @@ func runSoak(ctx context.Context, o soak.Options, file string, out, log io.Write
 		return err
 	}
 	if file != "" {
-		f, err := reportOutput.create(file)
-		if err != nil {
+		if err := reportOutput.check(file); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(f, soakHeading+"%s", o.For, o.Every, o.Workers, result.Markdown())
-		if err := errors.Join(err, f.Close()); err != nil {
+		if err := osutil.Overwrite(file, fmt.Appendf(nil, soakHeading+"%s", o.For, o.Every, o.Workers, result.Markdown())); err != nil {
 			return err
 		}
 	}

@@ -81,6 +81,10 @@ var (
 )
 
 func openBolt(path string) (*boltFile, error) {
+	if err := createBlank(path); err != nil {
+		return nil, err
+	}
+	wasEmpty := clearUnfinished(path, false)
 	f := &boltFile{path: path, commit: (*bbolt.Tx).Commit, sync: (*os.File).Sync}
 	err := f.open(os.O_CREATE)
 	if err == nil {
@@ -88,6 +92,7 @@ func openBolt(path string) (*boltFile, error) {
 	}
 	if err != nil && f.file != nil {
 		_ = f.abandon()
+		clearUnfinished(path, wasEmpty)
 	}
 	return f, err
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // An output has the changes that Write is going to make.
@@ -69,7 +70,7 @@ func (l *Load) Write() error {
 		}
 	}
 	for _, file := range slices.Sorted(maps.Keys(l.files)) {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o777), os.WriteFile(file, l.files[file].text, 0o666)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o777), osutil.Overwrite(file, l.files[file].text)); err != nil {
 			return err
 		}
 	}
