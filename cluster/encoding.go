@@ -24,7 +24,8 @@ var (
 	copySize         = capnp.ObjectSize{PointerCount: 3}
 	goodbyeSize      = capnp.ObjectSize{DataSize: 8, PointerCount: 2}
 	departureSize    = capnp.ObjectSize{DataSize: 8, PointerCount: 3}
-	messageSize      = capnp.ObjectSize{PointerCount: 4}
+	clockSize        = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
+	messageSize      = capnp.ObjectSize{PointerCount: 5}
 )
 
 // encode returns the metadata of a member. The name and the gossip address are not in there.
@@ -77,8 +78,11 @@ func decodeAnnouncement(name string, gossip netip.AddrPort, meta []byte) (*annou
 
 func (m *message) encode() []byte {
 	size := messageSize
-	if len(m.departures) == 0 {
+	if m.clock == nil {
 		size.PointerCount--
+		if len(m.departures) == 0 {
+			size.PointerCount--
+		}
 	}
 	root := newRoot(size)
 	if len(m.decisions) > 0 {
@@ -108,6 +112,11 @@ func (m *message) encode() []byte {
 			setMember(list.Struct(i), left.announcement)
 			list.Struct(i).SetUint32(0, uint32(left.age.Milliseconds()))
 		}
+	}
+	if c := m.clock; c != nil {
+		s := newChild(root, 4, clockSize)
+		written(s.SetText(0, c.name))
+		s.SetUint64(0, uint64(c.at.UnixMilli()))
 	}
 	return marshal(root)
 }
@@ -139,6 +148,11 @@ func decodeMessage(b []byte) (*message, error) {
 	for i := range list.Len() {
 		s := list.Struct(i)
 		m.departures = append(m.departures, departure{r.member(s), time.Duration(s.Uint32(0)) * time.Millisecond})
+	}
+	if root.HasPtr(4) {
+		s := r.ptr(root, 4).Struct()
+		m.clock = &clockReading{r.ptr(s, 0).Text(), time.UnixMilli(int64(s.Uint64(0)))}
+		r.fail(checkName(m.clock.name))
 	}
 	return m, r.err
 }

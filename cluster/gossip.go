@@ -33,6 +33,7 @@ func (g *gossip) LocalState(bool) []byte {
 	g.node.mu.RLock()
 	state := message{goodbye: g.node.goodbye, departures: g.node.dir.departures(time.Now())}
 	g.node.mu.RUnlock()
+	state.clock = &clockReading{g.node.name, g.node.wallClock()}
 	return g.node.encodeDecisions(state)
 }
 

@@ -15,7 +15,8 @@ type message struct {
 	copy      *announcement // announces a second process with the key of the receiver
 	goodbye   *goodbye
 
-	departures []departure // only in full exchanges
+	departures []departure   // only in full exchanges
+	clock      *clockReading // the same
 }
 
 // receive handles a message from another member.
@@ -41,6 +42,9 @@ func (n *Node) receive(b []byte) {
 	if len(m.departures) > 0 {
 		n.receiveDepartures(m.departures)
 	}
+	if m.clock != nil {
+		n.compareClock(m.clock)
+	}
 }
 
 // encodeDecisions adds all decisions to m, and encodes it. It returns nil if there is nothing to tell.
@@ -48,7 +52,7 @@ func (n *Node) encodeDecisions(m message) []byte {
 	n.mu.RLock()
 	m.decisions = slices.Collect(maps.Values(n.dir.decisions))
 	n.mu.RUnlock()
-	if len(m.decisions) == 0 && m.goodbye == nil && len(m.departures) == 0 {
+	if len(m.decisions) == 0 && m.goodbye == nil && len(m.departures) == 0 && m.clock == nil {
 		return nil
 	}
 	return m.encode()

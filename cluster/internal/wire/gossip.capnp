@@ -115,6 +115,16 @@ struct Departure {
   # Milliseconds since it left.
 }
 
+struct Clock {
+  # The sender's wall clock. The reader only logs a large difference from its own.
+
+  name @0 :Text;
+  # Of the sender in memberlist.
+
+  time @1 :Int64;
+  # Milliseconds since 1970.
+}
+
 struct Message {
   expulsions @0 :List(Expulsion);
   # At most 256.
@@ -127,4 +137,7 @@ struct Message {
 
   departures @3 :List(Departure);
   # At most 64, and only in a full exchange. Earlier versions ignore it.
+
+  clock @4 :Clock;
+  # Only in a full exchange. Earlier versions neither send nor read it.
 }
