@@ -13,9 +13,11 @@ import (
 // A Clock is ahead of the real time by what Advance and Set have skipped. A nil Clock has the real time.
 type Clock struct {
 	advancing sync.Mutex // held by Advance
+	began     time.Time
 
 	mu       sync.Mutex // guards the fields below
 	ahead    time.Duration
+	skipped  time.Duration // the part of ahead that is from Advance
 	services map[Service]bool
 	woken    map[string]int // how often objects were woken since Advance has set the clock
 	changed  chan struct{}  // has a value if an object was woken
@@ -35,7 +37,7 @@ const maxWakes = 1000
 
 // New returns a clock that has the real time at first.
 func New() *Clock {
-	return &Clock{services: map[Service]bool{}, woken: map[string]int{}, changed: make(chan struct{}, 1)}
+	return &Clock{began: time.Now(), services: map[Service]bool{}, woken: map[string]int{}, changed: make(chan struct{}, 1)}
 }
 
 // Now returns the time of day. It has no monotonic reading: this would stop while the machine sleeps.
@@ -46,6 +48,21 @@ func (c *Clock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return time.Now().Round(0).Add(c.ahead)
+}
+
+// Began returns when New was called.
+func (c *Clock) Began() time.Time { return c.began }
+
+// Since returns Now, and the monotonic time since t, a result of time.Now. That includes all that Advance has skipped, but
+// not what Set has.
+func (c *Clock) Since(t time.Time) (now time.Time, passed time.Duration) {
+	now = time.Now()
+	if c == nil {
+		return now.Round(0), now.Sub(t)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return now.Round(0).Add(c.ahead), now.Sub(t) + c.skipped
 }
 
 // lookEvery is how late a reminder may come after the clock was set, or after the machine has slept.
@@ -132,12 +149,19 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) error {
 		if isOver {
 			next = end
 		}
-		if next.After(c.Now()) {
-			c.Set(next)
-		}
+		c.skipTo(next)
 		if isOver {
 			return nil
 		}
+	}
+}
+
+// skipTo lets the time until t pass.
+func (c *Clock) skipTo(t time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if d := time.Until(t.Round(0)) - c.ahead; d > 0 {
+		c.ahead, c.skipped = c.ahead+d, c.skipped+d
 	}
 }
 

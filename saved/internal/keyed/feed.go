@@ -22,6 +22,9 @@ const (
 	events = "f" // then "/" and the number of the event
 )
 
+// eventsWaiting is the key of the entry of slot.eventSweeper.
+const eventsWaiting = "zf"
+
 // A feed has the events of one kind in one slot.
 type feed struct {
 	name  string

@@ -194,26 +194,27 @@ func (f *feed) between(ctx context.Context, after, last int64, recent []storeapi
 // trimmedAtOnce is how many events one write removes.
 const trimmedAtOnce = 1000
 
-// Trim removes the events from before a time, and those that more than keep others follow.
-func (f *feed) Trim(ctx context.Context, before time.Time, keep int64) error {
+// Trim removes the events from before a time, and those that more than keep others follow. It reports whether
+// an event from before a later time, due, is left.
+func (f *feed) Trim(ctx context.Context, before, due time.Time, keep int64) (hasMore bool, _ error) {
 	if !f.trimming.TryLock() {
-		return nil // erase would write removed events again.
+		return true, nil // erase would write removed events again.
 	}
 	defer f.trimming.Unlock()
 	for last := int64(math.MaxInt64); ; {
 		onDisk, recent, err := f.look(ctx)
 		if err != nil {
-			return err
+			return false, err
 		}
 		last = min(last, onDisk.Last) // Events that come meanwhile don't count, or a busy feed would never let Trim return.
 		upTo := max(onDisk.Removed, last-keep)
-		if upTo == onDisk.Removed && f.oldest < before.UnixNano() {
+		if upTo == onDisk.Removed && f.oldest < due.UnixNano() {
 			if upTo, err = f.lastBefore(ctx, before, onDisk); err != nil {
-				return err
+				return false, err
 			}
 		}
 		if upTo = min(upTo, onDisk.Removed+trimmedAtOnce); upTo == onDisk.Removed {
-			return nil
+			return upTo < onDisk.Last && f.oldest < due.UnixNano(), nil
 		}
 		// The key of the last event that goes stays until the next time, with an empty value. So readBounds finds its number if no event is left.
 		w := &commit.Write{Entries: []database.Entry{{Key: f.key(upTo), Value: []byte{}}}}
@@ -222,13 +223,13 @@ func (f *feed) Trim(ctx context.Context, before time.Time, keep int64) error {
 		}
 		stamp, err := f.stampOf(ctx, upTo, onDisk, recent)
 		if err != nil {
-			return err
+			return false, err
 		}
 		if err := f.write(ctx, w, nil, upTo, stamp); err != nil {
-			return err
+			return false, err
 		}
 		if err := cmp.Or(w.Wait(), ctx.Err()); err != nil {
-			return err
+			return false, err
 		}
 	}
 }

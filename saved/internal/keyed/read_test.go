@@ -39,7 +39,7 @@ func TestTrimBusyFeed(t *testing.T) {
 	if err := errors.Join(f.Append(t.Context(), first, make([]storeapi.Event, 5)), first.Wait()); err != nil {
 		t.Fatal(err)
 	}
-	err := f.Trim(t.Context(), time.Unix(0, 0), 2)
+	_, err := f.Trim(t.Context(), time.Unix(0, 0), time.Unix(0, 0), 2)
 	if onDisk, _, _ := f.peek(); err != nil || onDisk.Removed < 3 {
 		t.Errorf("Trim() = %v, and has removed %d events, want at least 3", err, onDisk.Removed)
 	}

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -26,6 +27,9 @@ type Lease struct {
 	// Lost ends when other nodes may host the objects, and Lose ends it.
 	Lost context.Context
 	Lose func()
+
+	// OnFailure gets the size and the error of each failed Set. It may be nil, and must be set before the first one.
+	OnFailure func(bytes int, err error)
 
 	// renewed waits until the lease is renewed if that is late, and returns nil if no other node has had it meanwhile; nil if it can't be renewed.
 	renewed func(context.Context) error
@@ -133,10 +137,18 @@ func Acquire[T any](ctx, running context.Context, f func(context.Context) (T, er
 // Set changes all entries or none. When it returns nil, the changes are on disk. Otherwise they may be there all the same: every error is an
 // *UnsureError.
 func (l *Lease) Set(ctx context.Context, entries ...database.Entry) error {
-	if err := l.Database.Set(ctx, entries...); err != nil {
-		return Unsure(err)
+	err := l.Database.Set(ctx, entries...)
+	if err == nil {
+		return nil
 	}
-	return nil
+	if isCanceled := ctx.Err() != nil && errors.Is(err, ctx.Err()); l.OnFailure != nil && !isCanceled {
+		bytes := 0
+		for _, e := range entries {
+			bytes += len(e.Key) + len(e.Value)
+		}
+		l.OnFailure(bytes, err)
+	}
+	return Unsure(err)
 }
 
 // An UnsureError is the error of a write that may be on disk all the same.

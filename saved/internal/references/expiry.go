@@ -6,30 +6,25 @@ import (
 	"math"
 	"time"
 
+	"github.com/vatwork/vatwork/saved/internal/expiry"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
-// settled is how long an expired reference stays in the database at least. Otherwise, a clock that is wrong for some minutes,
-// for example after a boot, would destroy objects for good.
-const settled = 10 * time.Minute
+// waitingEntry is the key of the entry of the store's expiry.Sweeper.
+const waitingEntry = "z"
 
-// A settledClock remembers readings of the time of day, and when the program took the last one.
-type settledClock struct {
-	old, recent time.Time
-	taken       time.Duration
-}
-
-// read notes the time of day now, for a program that has run for the given time. It returns an earlier reading that is at least as old as settled, or
-// the zero time if there is none yet. If the clock was ahead at an earlier reading, read begins again.
-func (c *settledClock) read(running time.Duration, now time.Time) time.Time {
-	now = now.Round(0)
-	switch {
-	case now.Before(c.recent):
-		c.old, c.recent, c.taken = time.Time{}, now, running
-	case c.recent.IsZero() || running-c.taken >= settled:
-		c.old, c.recent, c.taken = c.recent, now, running
+// removeExpired is the function for expiry.Sweeper.Sweep. An expired reference is refused at once, but stays in the database
+// for at least expiry.Settle, so that its holders learn why.
+func (s *Store) removeExpired(ctx context.Context, r expiry.Reading) (isWaiting bool, _ error) {
+	due := r.Now.Add(-expiry.Settle)
+	if !r.Earliest.Before(due) {
+		return false, s.revokeExpired(ctx, due)
 	}
-	return c.old
+	if err := s.revokeExpired(ctx, r.Earliest); err != nil {
+		return false, err
+	}
+	left, err := s.expired(ctx, due, 1)
+	return len(left) > 0, err
 }
 
 // maxExpired is how many references revokeExpired ends at once, so that restores do not wait long.
@@ -67,7 +62,7 @@ func (s *Store) expired(ctx context.Context, now time.Time, most int) (all []dig
 	return all, nil
 }
 
-// unreachable returns the objects whose references have all expired, and are still in the database: see settled.
+// unreachable returns the objects whose references have all expired, and are still in the database: see removeExpired.
 func (s *Store) unreachable(ctx context.Context, now time.Time) (map[string]bool, error) {
 	expired, err := s.expired(ctx, now, math.MaxInt)
 	if err != nil {

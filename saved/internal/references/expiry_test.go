@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork"
 	chat "github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
+	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
 )
 
@@ -59,4 +61,32 @@ func TestSavedExpired(t *testing.T) {
 	}
 	_, err = Restore[chat.Room](t.Context(), h.node, uri)
 	wantGone(t, err, "expired")
+}
+
+// TestExpiredAcrossRestarts runs a store for 90 seconds at a time. Its first reading of the clock deletes nothing, but an
+// expired reference doesn't stay forever either.
+func TestExpiredAcrossRestarts(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		var store *Store
+		sim.Deploy("host", func(ctx context.Context, node *vatwork.Node) (err error) {
+			if store, err = Open(ctx, node, Options{}); err == nil {
+				opened := store
+				t.Cleanup(func() { opened.Close() })
+			}
+			return err
+		})
+		uri, err := store.SaveKey(t.Context(), "room", "plans", Expires(time.Now().Add(time.Minute)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, wantKept := range []bool{true, false} {
+			store.Close()
+			time.Sleep(time.Hour)
+			sim.Restart("host")
+			time.Sleep(90 * time.Second)
+			if _, err := inner(store).Find(t.Context(), uri); (err == nil) != wantKept {
+				t.Errorf("Find() = %v, want the reference to be stored: %v", err, wantKept)
+			}
+		}
+	})
 }

@@ -58,7 +58,7 @@ func (s *Store) keepHolding(ctx context.Context) {
 				return err
 			}
 			s.revoking.Lock()
-			s.lease.Store(lease.New(held, nil))
+			s.lease.Store(s.newLease(held))
 			s.revoking.Unlock()
 			return nil
 		})

@@ -1,0 +1,112 @@
+package keyed
+
+import (
+	"context"
+	"crypto/rand"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/lock"
+)
+
+// A database with a full disk still answers, so renewals don't notice it. Failed writes alone don't tell either: one may have
+// been refused for its content, or may be the last for hours. So after a failure, the node probes with a write of its own, and
+// keeps doing that until one succeeds.
+
+// probeEntry is the key of a probe's entry in a slot. It is deleted at once, and earlier releases ignore it.
+const probeEntry = "zprobe"
+
+// A probe is as large as the failed writes, within these bounds. Small writes often still fit into a full disk's free pages.
+const (
+	minProbeBytes = 64 << 10
+	maxProbeBytes = 1 << 20
+)
+
+const (
+	firstProbePause = time.Second
+	probePause      = 5 * time.Second
+)
+
+// writability is what a service knows about whether its database accepts writes.
+type writability struct {
+	isDown atomic.Bool   // the last probe has failed, or writes still do
+	failed chan struct{} // has a value if a write has failed
+
+	mu      sync.Mutex // guards largest
+	largest int        // the size of the next probe; 0 if no write has failed since the last one began
+}
+
+// noteFailedWrite is lease.Lease.OnFailure for a slot.
+func (x *slot) noteFailedWrite(bytes int, err error) {
+	s, w := x.service, &x.service.writability
+	if x.Check() != nil {
+		s.repeatLog.Warn("a write of durable objects has failed, and their shard may be at another node", "slot", x.number, "err", err)
+	} else {
+		s.repeatLog.Error("a write of durable objects has failed", "slot", x.number, "bytes", bytes, "err", err)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.largest = max(w.largest, minProbeBytes, min(bytes, maxProbeBytes))
+	lock.Signal(w.failed)
+}
+
+func (w *writability) takeLargest() (bytes int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	bytes, w.largest = w.largest, 0
+	return bytes
+}
+
+// watchWrites keeps isDown up to date until ctx ends.
+func (s *Service) watchWrites(ctx context.Context) {
+	w := &s.writability
+	for {
+		select {
+		case <-w.failed:
+		case <-ctx.Done():
+			return
+		}
+		for size, pause := 0, firstProbePause; clock.Sleep(ctx, pause); pause = probePause {
+			largest := w.takeLargest()
+			if largest == 0 && !w.isDown.Load() {
+				break
+			}
+			size = max(largest, size/4, minProbeBytes) // It shrinks, because the database may limit the size of a write.
+			if err := s.probe(ctx, size); err != nil {
+				if ctx.Err() == nil && !w.isDown.Swap(true) {
+					s.Log.Error("the database of durable objects does not accept writes: check its disk space", "err", err)
+				}
+			} else if !w.isDown.Load() {
+				break
+			} else if largest == 0 { // While writes still fail, a probe that happens to fit must not reset the alert.
+				w.isDown.Store(false)
+				s.Log.Info("the database of durable objects accepts writes again")
+				break
+			}
+		}
+	}
+}
+
+// probe writes an entry and deletes it. It uses the node's lowest slot, so that the next probe replaces an entry that it
+// couldn't delete. A node without slots has nothing to write.
+func (s *Service) probe(ctx context.Context, bytes int) error {
+	var lowest *slot
+	for _, x := range s.slots.Slots() {
+		if x.Check() == nil && (lowest == nil || x.number < lowest.number) {
+			lowest = x
+		}
+	}
+	if lowest == nil {
+		return nil
+	}
+	value := make([]byte, bytes)
+	rand.Read(value) // The database must not compress it.
+	db, ctx := lowest.Database, context.WithoutCancel(ctx)
+	if err := db.Set(ctx, database.Entry{Key: probeEntry, Value: value}); err != nil {
+		return err
+	}
+	return db.Set(ctx, database.Entry{Key: probeEntry})
+}
