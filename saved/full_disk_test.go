@@ -63,7 +63,9 @@ func onCrampedDisk(t *testing.T, f func(t *testing.T, db *crampedDatabase, say f
 		db.room.Store(1 << 30)
 		o := ServeOptions{Shared: &home.SoleOwner{Database: db}, Logger: slog.New(slog.NewTextHandler(db, nil))}
 		if _, err := Serve(t.Context(), node, o, KindOf("room", chat.RoomMethods,
-			func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &scriptedRoom{r, &stage{}}, nil })); err != nil {
+			func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) {
+				return &scriptedRoom{r, &stage{}}, nil
+			})); err != nil {
 			t.Fatal(err)
 		}
 		f(t, db, func(bytes int) error {

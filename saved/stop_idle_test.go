@@ -21,7 +21,9 @@ import (
 func TestStopWithIdleReferences(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		if _, err := Serve(t.Context(), sim.Start("host"), ServeOptions{}, KindOf("room", chat.RoomMethods,
-			func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &scriptedRoom{r, &stage{}}, nil })); err != nil {
+			func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) {
+				return &scriptedRoom{r, &stage{}}, nil
+			})); err != nil {
 			t.Fatal(err)
 		}
 		var lookups atomic.Int32

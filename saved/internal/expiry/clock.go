@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	Settle = 10 * time.Minute // how long a wrong clock deletes nothing; beyond: its time counts
+	Settle = 10 * time.Minute // how long a new setting of the wall clock has to last before it counts
 
 	tolerance  = time.Second // Smaller steps are no jumps.
 	loggedJump = time.Minute

@@ -43,9 +43,9 @@ type writability struct {
 func (x *slot) noteFailedWrite(bytes int, err error) {
 	s, w := x.service, &x.service.writability
 	if x.Check() != nil {
-		s.repeatLog.Warn("a write of durable objects has failed, and their shard may be at another node", "slot", x.number, "err", err)
+		s.repeatLog.Warn("a write of durable objects has failed, and their shard may be at another node", "shard", x.number, "err", err)
 	} else {
-		s.repeatLog.Error("a write of durable objects has failed", "slot", x.number, "bytes", bytes, "err", err)
+		s.repeatLog.Error("a write of durable objects has failed", "shard", x.number, "bytes", bytes, "err", err)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
