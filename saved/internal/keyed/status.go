@@ -2,6 +2,7 @@ package keyed
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -73,4 +74,10 @@ func (s *Service) countLoaded() (n int) {
 }
 
 // databaseError returns why the node can't use its database, or nil.
-func (s *Service) databaseError() error { return s.slots.Err() }
+func (s *Service) databaseError() error {
+	err := s.slots.Err()
+	if err == nil && s.writability.isDown.Load() {
+		return errors.New("it does not accept writes: check its disk space")
+	}
+	return err
+}
