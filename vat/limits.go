@@ -44,7 +44,7 @@ type Limits struct {
 
 	// Times.
 	Dial      time.Duration // time to reach a peer; beyond: disconnected. 10s
-	Unreached time.Duration // how long handoffs avoid a peer after a dial timeout or a refusal; beyond: handoffs dial it again. 1m0s
+	Unreached time.Duration // how long handoffs avoid a peer after a handoff's dial has timed out or was refused; beyond: handoffs dial it again. 1m0s
 	Handoff   time.Duration // time an Accept waits for its provision, or (plus Dial) for its Return; beyond: calls go through the introducer, or fail as disconnected. 30s
 	Kept      time.Duration // time results are kept for a vat that hasn't accepted them; beyond: the introducer accepts them. 1m0s
 	Results   time.Duration // time an Accept waits for a call's results while the host is alive; beyond: as for Handoff. 24h0m0s
