@@ -1,13 +1,15 @@
 package topics
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
-	"runtime"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -42,8 +44,9 @@ func (l pipeListener) dial(context.Context, string, string) (net.Conn, error) {
 	return near, nil
 }
 
-// openPage does what `await x.subscribe(update)` does in a browser. The page gives r one value at a time.
-func (s *scene) openPage(r *reader, x ref.Object, register func(*schemas.Registry)) {
+// openPage does what `await x[method](update)` does in a browser. The page gives r one value at a time. A text stands for
+// the number that it begins with.
+func (s *scene) openPage(r *reader, x ref.Object, method string, register func(*schemas.Registry)) {
 	handler, listener := web.NewHandler(s.from.(*vatwork.Node), web.Options{}), make(pipeListener)
 	s.must(web.Publish(handler, "x", x, register))
 	server := &http.Server{Handler: handler}
@@ -52,6 +55,7 @@ func (s *scene) openPage(r *reader, x ref.Object, register func(*schemas.Registr
 	client := &http.Client{Transport: &http.Transport{DialContext: listener.dial}}
 	c, _, err := websocket.Dial(ctx, "ws://localhost/x", &websocket.DialOptions{HTTPClient: client})
 	s.must(err)
+	c.SetReadLimit(-1)
 	r.vanish = func() { cancel(); _ = c.CloseNow() }
 	s.Cleanup(func() { r.vanish(); _ = server.Close() })
 
@@ -66,9 +70,9 @@ func (s *scene) openPage(r *reader, x ref.Object, register func(*schemas.Registr
 			call()
 		}
 	}()
-	answer := func(id int, arguments []any) {
-		if len(arguments) > 0 { // Otherwise the node asks whether the callback has a method.
-			if err := r.Update(ctx, uint32(arguments[0].(float64))); err != nil {
+	answer := func(id int, value *uint32) {
+		if value != nil { // Otherwise the node asks whether the callback has a method.
+			if err := r.Update(ctx, *value); err != nil {
 				say(`["reject",%d,["error","Error",%q]]`, id, err)
 				return
 			}
@@ -80,6 +84,9 @@ func (s *scene) openPage(r *reader, x ref.Object, register func(*schemas.Registr
 		for id := 0; ; {
 			_, text, err := c.Read(ctx)
 			var m []any
+			if head, _, isPadded := bytes.Cut(text, []byte("  ")); isPadded {
+				text = append(head, `"]]]`...)
+			}
 			if err != nil || json.Unmarshal(text, &m) != nil {
 				ended <- errors.New("the connection has ended")
 				return
@@ -87,12 +94,15 @@ func (s *scene) openPage(r *reader, x ref.Object, register func(*schemas.Registr
 			switch m[0] {
 			case "stream":
 				id++
-				var arguments []any
+				var value *uint32
 				if call := m[1].([]any); len(call) > 3 {
-					arguments = call[3].([]any)
+					value = new(numberOf(call[3].([]any)[0]))
+					if r.onRead != nil {
+						r.onRead()
+					}
 				}
 				callID := id
-				calls <- func() { answer(callID, arguments) }
+				calls <- func() { answer(callID, value) }
 			case "resolve":
 				ended <- nil
 			case "reject":
@@ -100,8 +110,16 @@ func (s *scene) openPage(r *reader, x ref.Object, register func(*schemas.Registr
 			}
 		}
 	}()
-	say(`["push",["pipeline",0,["subscribe"],[["export",-1]]]]`)
+	say(`["push",["pipeline",0,[%q],[["export",-1]]]]`, method)
 	say(`["pull",1]`)
+}
+
+func numberOf(argument any) uint32 {
+	if text, isText := argument.(string); isText {
+		n, _ := strconv.Atoi(text)
+		return uint32(n)
+	}
+	return uint32(argument.(float64))
 }
 
 // A streamFeed offers a topic to subscribers whose interface has a streaming method.
@@ -118,34 +136,6 @@ func (f streamFeed) Subscribe(ctx context.Context, to api.Receiver) error {
 		send = to.Stream
 	}
 	return f.serve(ctx, f.topic, func(ctx context.Context, value uint32) error { return send(ctx, value, api.Sender{}) })
-}
-
-// A frozen page takes a bounded number of goroutines, and gets all its values when it thaws.
-func TestFrozenPage(t *testing.T) {
-	inScenesAt(t, []string{"page", "far page"}, func(s *scene) {
-		for _, hasStreams := range []bool{false, true} {
-			topic, thawed, name := new(vat.Topic[uint32]), make(chan struct{}), fmt.Sprint("prices-", hasStreams)
-			r := &reader{before: func(context.Context, uint32) error { <-thawed; return nil }}
-			if hasStreams {
-				s.must(vatwork.Publish(s.Context(), s.host, name, api.NewReceiver(streamFeed{scene: s, topic: topic})))
-				s.openPage(r, vatwork.Find[api.Receiver](s.from, name), api.RegisterSchema)
-			} else {
-				s.offer(topic)
-				s.openPage(r, vatwork.Find[ticker.Ticker](s.from, "prices"), ticker.RegisterSchema)
-			}
-			time.Sleep(time.Second)
-			before := runtime.NumGoroutine()
-			publish(topic, countTo(600))
-			time.Sleep(time.Second)
-			if more := runtime.NumGoroutine() - before; more > 200 {
-				s.Errorf("with streams %v, the page takes %d goroutines", hasStreams, more)
-			}
-			close(thawed)
-			topic.Close(nil)
-			s.must(r.wait())
-			s.wantValues(r, countTo(600))
-		}
-	})
 }
 
 // stopWebServer stops the node that serves the pages, and checks that it returns nil within a time.
@@ -199,4 +189,50 @@ func TestStopEndsEndlessSubscription(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A frozen page doesn't fail the stop of either node: the messages that were written to it count as delivered.
+func TestStopWithFrozenPage(t *testing.T) {
+	for _, isNarrowed := range []bool{false, true} {
+		for _, stopsHost := range []bool{false, true} {
+			inOneWayScenesAt(t, places[3:], func(s *scene) {
+				topic, r := new(vat.Topic[uint32]), &reader{before: taking(time.Hour)}
+				s.offer(topic)
+				s.openPage(r, narrowIf(s, isNarrowed, vatwork.Find[ticker.Ticker](s.from, "prices")), "subscribe", ticker.RegisterSchema)
+				time.Sleep(time.Second)
+				for range 2 { // The later ones travel in a batch.
+					publish(topic, countTo(10))
+					time.Sleep(time.Second)
+				}
+				if stopsHost {
+					s.from = s.host
+				}
+				s.stopWebServer(3 * time.Second)
+				s.wantDeadLetters(0)
+			})
+		}
+	}
+}
+
+// The values that a frozen page had no room for are reported.
+func TestStopReportsUnsentValues(t *testing.T) {
+	inOneWayScenesAt(t, places[3:4], func(s *scene) {
+		topic := new(vat.Topic[uint32])
+		s.offer(topic)
+		s.subscribe(taking(time.Hour))
+		publish(topic, countTo(1100))
+		if err := s.host.Close(); !strings.Contains(fmt.Sprint(err), "76 values of topics were dropped") {
+			s.Errorf("Close() = %v", err)
+		}
+	})
+}
+
+// narrowIf may put a membrane in front of x, at the subscribers' node. Its callbacks then have another route.
+func narrowIf[C ref.Kind](s *scene, isNarrowed bool, x C) C {
+	if isNarrowed {
+		var err error
+		x, _, err = vat.Narrow(s.Context(), s.from.Vat(), x)
+		s.must(err)
+	}
+	return x
 }

@@ -95,6 +95,7 @@ type reader struct {
 	wait   func() error                                  // for the end of the subscription
 	cancel func()
 	vanish func() // closes its connection; nil for a local one
+	onRead func() // is called when a page has read a value from its connection; may be nil
 
 	mu  sync.Mutex
 	got []uint32
@@ -122,7 +123,7 @@ func (r *reader) values() []uint32 {
 func (s *scene) subscribe(before func(context.Context, uint32) error) *reader {
 	r, prices := &reader{before: before}, vatwork.Find[ticker.Ticker](s.from, "prices")
 	if s.isPage() {
-		s.openPage(r, prices, ticker.RegisterSchema)
+		s.openPage(r, prices, "subscribe", ticker.RegisterSchema)
 	} else {
 		ctx, cancel := context.WithCancel(s.Context())
 		x := ticker.NewSubscriber(r)

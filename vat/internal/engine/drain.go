@@ -50,7 +50,7 @@ type drain struct {
 
 func init() {
 	watch := rpc.Method{Interface: capability.Watched.ID()} // To a watcher, a refusal would be a loss.
-	for _, m := range []rpc.Method{watch, rpc.DrainStatus, flow.AskLimit} {
+	for _, m := range []rpc.Method{watch, rpc.DrainStatus, flow.AskLimit, flow.AskWritten} {
 		stop.DeclareID(stop.Background, m.Interface, m.Ordinal)
 	}
 }

@@ -142,7 +142,7 @@ func (e *Engine) mailboxes(s *actors.Supervisor) (all []*mailbox.Mailbox) {
 	e.drain.plain.mu.Lock()
 	defer e.drain.plain.mu.Unlock()
 	for b := range e.drain.plain.all {
-		if !b.belongsToPage() { // see session.Drainer
+		if !b.isPage { // see session.Drainer
 			all = append(all, &b.box)
 		}
 	}
