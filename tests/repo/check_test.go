@@ -10,23 +10,32 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/vatwork/vatwork/internal/testutil/mutant"
 )
 
 // TestAllChecksAreListed compares the functions that the script check defines with the checks that it runs.
 func TestAllChecksAreListed(t *testing.T) {
-	script := filepath.Join(repository(t), "check")
-	text := mutant.Read(t, script) + mutant.Read(t, filepath.Join(repository(t), ".ci/long.sh"))
-	out, err := exec.Command(script, "-l").Output()
+	if exec.Command("bash", "-c", "type mapfile").Run() != nil {
+		t.Skip("needs bash 4")
+	}
+	// With -l, the script ends by calling exit, which this replaces.
+	cmd := exec.Command("bash", "-c", `exit() { declare -F; builtin exit; }; source ./check -l`, "./check")
+	cmd.Dir = repository(t)
+	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	var defined []string
-	for _, match := range regexp.MustCompile(`(?m)^\s*(?:function\s+)?check_([^\s(]+)\s*[({]`).FindAllStringSubmatch(text, -1) {
-		defined = append(defined, match[1])
+	var listed, defined []string
+	for line := range strings.Lines(string(out)) {
+		line = strings.TrimSpace(line)
+		if name, ok := strings.CutPrefix(line, "declare -f check_"); ok {
+			defined = append(defined, name)
+		} else if !strings.HasPrefix(line, "declare ") {
+			listed = append(listed, line)
+		}
 	}
-	if listed := strings.Fields(string(out)); len(listed) == 0 || !slices.Equal(listed, defined) {
+	slices.Sort(listed)
+	slices.Sort(defined)
+	if len(listed) == 0 || !slices.Equal(listed, defined) {
 		t.Errorf("check lists %q, but defines %q", listed, defined)
 	}
 }
