@@ -25,7 +25,7 @@ func TestOtherSystems(t *testing.T) {
 		t.Skip("it runs with -systems")
 	}
 	for _, system := range []string{"windows", "darwin", "freebsd"} {
-		t.Run(system, func(t *testing.T) { checkSystem(t, system) })
+		t.Run(system, func(t *testing.T) { checkSource(t, token.NewFileSet(), system, []string{"./..."}, func(typed) {}) })
 	}
 }
 
@@ -57,8 +57,17 @@ func (w within) Import(path string) (*types.Package, error) {
 	return nil, errors.New("go list did not list it before")
 }
 
-func checkSystem(t *testing.T, system string) {
-	list := exec.Command("go", "list", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,Module,Error", "./...")
+// A typed is the source of a package whose types have been checked.
+type typed struct {
+	files []*ast.File
+	uses  map[*ast.Ident]types.Object
+}
+
+// checkSource checks the types of the packages that match the patterns, with their tests and dependencies, as they are on a
+// system. It calls visit for each, dependencies first. Only our own have the uses of their identifiers.
+func checkSource(t *testing.T, set *token.FileSet, system string, patterns []string, visit func(typed)) {
+	list := exec.Command("go", "list", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,Module,Error")
+	list.Args = append(list.Args, patterns...)
 	list.Dir, list.Stderr = repository(t), os.Stderr
 	list.Env = append(os.Environ(), "GOOS="+system, "GOARCH=amd64", "CGO_ENABLED=0")
 	out, err := list.StdoutPipe()
@@ -80,7 +89,7 @@ func checkSystem(t *testing.T, system string) {
 			t.Errorf("%s: %s", p.ImportPath, p.Error.Err)
 		}
 		if p.ImportPath != "unsafe" && !strings.HasSuffix(p.ImportPath, ".test") {
-			all[p.ImportPath] = checkTypes(t, all, p)
+			visit(checkTypes(t, set, all, p))
 		}
 	}
 	if err := list.Wait(); err != nil {
@@ -88,11 +97,12 @@ func checkSystem(t *testing.T, system string) {
 	}
 }
 
-func checkTypes(t *testing.T, all checked, p listed) *types.Package {
+// checkTypes checks p, and adds it to all.
+func checkTypes(t *testing.T, set *token.FileSet, all checked, p listed) typed {
 	ours := p.Module != nil && strings.HasPrefix(p.Module.Path+"/", module+"/")
-	set, files := token.NewFileSet(), []*ast.File{}
+	var files []*ast.File
 	for _, name := range p.GoFiles {
-		f, err := parser.ParseFile(set, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+		f, err := parser.ParseFile(set, filepath.Join(p.Dir, name), nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -106,7 +116,11 @@ func checkTypes(t *testing.T, all checked, p listed) *types.Package {
 			}
 		},
 	}
-	path, _, _ := strings.Cut(p.ImportPath, " ")   // "path [path.test]" is the package with its tests.
-	checked, _ := cfg.Check(path, set, files, nil) // Error has reported it.
-	return checked
+	var info types.Info
+	if ours {
+		info.Uses = map[*ast.Ident]types.Object{}
+	}
+	path, _, _ := strings.Cut(p.ImportPath, " ")              // "path [path.test]" is the package with its tests.
+	all[p.ImportPath], _ = cfg.Check(path, set, files, &info) // Error has reported it.
+	return typed{files, info.Uses}
 }
