@@ -3,13 +3,8 @@ package repo
 import (
 	"fmt"
 	"go/ast"
-	"go/importer"
-	"go/parser"
 	"go/token"
 	"go/types"
-	"io"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -22,8 +17,9 @@ const engineDir = "vat/internal/engine"
 // TestEngineCore checks that the engine's core uses the features only through the hooks in features.go. The package comment
 // says which files are which.
 func TestEngineCore(t *testing.T) {
-	set := token.NewFileSet()
-	files, info := typeCheck(t, set, engineDir)
+	checker := newTypeChecker(t, "./"+engineDir)
+	set := checker.set
+	files, info := checker.check(t, engineDir)
 	_, lists, _ := strings.Cut(files["doc.go"].Doc.Text(), "# Core")
 	coreText, featureText, _ := strings.Cut(lists, "# Features")
 	fileName := regexp.MustCompile(`\w+\.go\b`)
@@ -76,44 +72,4 @@ func hooksIn(f *ast.File, info *types.Info) map[types.Object]bool {
 		}
 	}
 	return hooks
-}
-
-// typeCheck parses the package in dir, without its tests, and resolves its identifiers. It returns the files by name.
-func typeCheck(t *testing.T, set *token.FileSet, dir string) (map[string]*ast.File, *types.Info) {
-	t.Helper()
-	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}")
-	list.Dir, list.Stderr = filepath.Join(repository(t), dir), t.Output()
-	out, err := list.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	exports := map[string]string{}
-	for line := range strings.Lines(string(out)) {
-		path, export, _ := strings.Cut(strings.TrimSpace(line), " ")
-		exports[path] = export
-	}
-	entries, err := os.ReadDir(list.Dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all []*ast.File
-	byName := map[string]*ast.File{}
-	for _, entry := range entries {
-		name := entry.Name()
-		if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
-			continue
-		}
-		f, err := parser.ParseFile(set, filepath.Join(list.Dir, name), nil, parser.ParseComments)
-		if err != nil {
-			t.Fatal(err)
-		}
-		all, byName[name] = append(all, f), f
-	}
-	open := func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }
-	config := types.Config{Importer: importer.ForCompiler(set, "gc", open)}
-	info := &types.Info{Uses: map[*ast.Ident]types.Object{}, Types: map[ast.Expr]types.TypeAndValue{}}
-	if _, err := config.Check(dir, set, all, info); err != nil {
-		t.Fatal(err)
-	}
-	return byName, info
 }
