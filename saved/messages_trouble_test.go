@@ -25,7 +25,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// TestBystander in tests/campaign checks delays. These tests check what else one party's trouble may cost the others.
+// TestBystander in tests/programs checks delays. These tests check what else one party's trouble may cost the others.
 
 func fail(context.Context, *wallet) error { return errors.New("on purpose") }
 

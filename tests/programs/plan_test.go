@@ -18,6 +18,7 @@ type plan struct {
 	Pace             time.Duration // the time that a subscriber takes for a value
 	Luck             time.Duration // how long the event may hold up an item that happens to be in the wrong shard
 	Patience         time.Duration // when to give up on the jobs
+	CallBytes        int           // the nodes' limit, if not the default
 }
 
 // A job has lanes of steps. Each step is an item: a message, a reminder or a call.
@@ -31,6 +32,11 @@ type job struct {
 	Timeout              time.Duration // of calls
 	CallsGo              bool          // The method calls vat.Go.
 	IsFromFile           bool          // The senders are in the front end's own store.
+
+	// Only TestBystander sets these, so that jobs share shards, objects and connections.
+	Senders []string // the senders' keys, by lane
+	Hub     string   // the key of the only receiver
+	ToKind  string   // the receivers' kind, if it isn't "shared"
 }
 
 // A result has the measures of one run, by names such as "main.wait" or "cluster.close". Times are in seconds.
@@ -67,6 +73,8 @@ func (j job) receiver(lane, step int) string {
 	switch {
 	case j.Shape == "chain":
 		return fmt.Sprint("stage", step)
+	case j.Shape == "scatter":
+		return fmt.Sprint("worker", lane, ".", step)
 	case j.Shape == "fan-in", j.Shape == "rounds" && step%2 == 0:
 		return "hub"
 	}

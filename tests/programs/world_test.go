@@ -52,6 +52,10 @@ type world struct {
 	front *vatwork.Node
 	began time.Time
 
+	// These are for TestBystander.
+	over     chan struct{}                 // ends the methods that hang
+	addIndex func(*saved.PlainKind[State]) // to the hosts' workers
+
 	mu        sync.Mutex // guards the fields below
 	items     [][]item   // by job
 	open      int        // items and other tasks that aren't done
@@ -92,8 +96,8 @@ func (w *world) count(measure string, err error) {
 	})
 }
 
-// play runs the plan until its jobs are done or far too late.
-func (w *world) play(t *testing.T) result {
+// deploy starts the nodes.
+func (w *world) deploy() {
 	w.makeItems()
 	for i := range w.Nodes {
 		w.deployHost(i)
@@ -107,7 +111,11 @@ func (w *world) play(t *testing.T) result {
 	}, w.configure)
 	time.Sleep(4 * time.Second)
 	w.locked(func() { w.front, w.began = w.sim.Node("front"), time.Now() })
+}
 
+// play runs the plan until its jobs are done or far too late.
+func (w *world) play(t *testing.T) result {
+	w.deploy()
 	w.startJobs(t)
 	w.startTopic()
 	time.Sleep(w.At)
@@ -134,7 +142,11 @@ func (w *world) hostName(i int) string { return fmt.Sprintf("n%d-%d", i, w.Seed)
 func (w *world) deployHost(i int) {
 	w.sim.Deploy(w.hostName(i), func(ctx context.Context, node *vatwork.Node) error {
 		options := saved.ServeOptions{Shared: w.sim.Database(node), MaxActive: w.MaxActive}
-		if _, err := saved.Serve(ctx, node, options, w.workers("shared", node), ledgers(), w.tickers()); err != nil {
+		workers := w.workers("shared", node)
+		if w.addIndex != nil {
+			w.addIndex(workers)
+		}
+		if _, err := saved.Serve(ctx, node, options, workers, ledgers(), w.tickers()); err != nil {
 			return err
 		}
 		if i == 0 && w.Publisher == "actor" {
