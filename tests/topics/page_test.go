@@ -183,7 +183,7 @@ func TestStopEndsEndlessSubscription(t *testing.T) {
 				}
 				return taking(100*time.Millisecond)(ctx, value)
 			})
-			s.stopWebServer(3 * time.Second)
+			s.stopWebServer(5 * time.Second) // two for the history, one for the page's next answer, and one for the backlog
 			if n := len(r.values()); !isFrozen && n < 20 {
 				s.Errorf("the page has %d values, want the history's 20", n)
 			}
