@@ -14,9 +14,7 @@ import (
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/mailbox"
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
-	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -31,7 +29,7 @@ type drain struct {
 	plain plainObjects
 	cleanups
 	losses
-	lastLink atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
+	lastLink atomic.Pointer[Handle] // the latest one-way message that has sent another, for Leftover
 
 	ownNames atomic.Pointer[OwnNames]
 
@@ -76,147 +74,93 @@ func (e *Engine) AdmitsDeliveries() bool {
 
 // CountLost counts the one-way messages to a peer whose session is ending, in a turn. Other calls fail to their callers.
 func (e *Engine) CountLost(s *session.Session) {
-	for _, work := range e.outgoing.Running() {
-		p := work.(*parcel)
-		if p.charge.HasEntered() && p.call.mode == posted && s.Owes(p.sent().local.Results) {
-			e.drain.lost += p.count()
+	for _, w := range e.Sent() {
+		if w.Kind == KindMessage && w.Results != nil && s.Owes(w.Results) {
+			e.drain.lost += w.Count()
 		}
 	}
 }
 
 var errStopping = (&rpc.Exception{Type: rpc.Failed, Reason: "the vat is stopping", Cause: rpc.ErrClosed}).BeforeRun()
 
-// admitCall gives c the drain token that it needs, or refuses it because its vat is stopping.
-func (d *drain) admitCall(c *Call) error {
-	if c.parcel != nil { // It has its token.
-		if d.refusesParcel(c) {
+func (*drain) admitCall(c *Call) error { return c.e.admit(Outgoing{c}) }
+
+// admit gives c the drain token that it needs, or refuses it because its vat is stopping.
+func (e *Engine) admit(c Outgoing) error {
+	d := &e.drain
+	if c.HasCredit() { // It has its token.
+		if e.refusesParcel(c) {
 			return errStopping
 		}
 		return nil
 	}
-	e, token := c.e, c.options.Token
-	if !e.isFinishing() || session.ClassOf(c.local.Method, nil) == stop.Background {
+	if !e.isFinishing() || c.Declared() == stop.Background {
 		if !e.isFinishing() && d.handovers.Load() > 0 && d.isInShutdown() {
-			token = &rpc.Token{Expires: time.Now().Add(handoverTokenLife), IsIncidental: true, IsCallback: true}
-		}
-		if callctx.IsValid(token) {
-			if isDelivery(&c.local.Call) { // The token is that of the stopping vat that delivers it.
-				token = &rpc.Token{Expires: token.Expires, IsIncidental: true, IsCallback: true}
-			}
-			c.local.Caller = c.local.Caller.WithToken(token)
+			c.SetToken(&rpc.Token{Expires: time.Now().Add(handoverTokenLife), IsIncidental: true, IsCallback: true})
+		} else {
+			c.InheritToken()
 		}
 		return nil
 	}
-	maker := e.makerOf(c.ctx)
-	class := maker.class()
-	if isDelivery(&c.local.Call) {
+	maker := c.Maker()
+	class := maker.Class
+	if c.IsDelivery() {
 		class = stop.Callback
 	} else if class == stop.Background && d.isInShutdown() {
 		class = d.shutdownClass()
-		if errors.Is(stoppedBy(receiverOf(c)), rpc.ErrClosed) {
-			c.local.Caller = c.local.Caller.WithToken(e.Core.Drain.Callback) // for noteError
+		if errors.Is(stoppedBy(c.Receiver()), rpc.ErrClosed) {
+			c.SetToken(e.Core.Drain.Callback) // for noteError
 			return errStopping
 		}
 	}
-	switch class {
-	case stop.Work:
-		token = nil // The session adds one.
-	case stop.Callback:
+	var token *rpc.Token // The session adds that of stop.Work.
+	if class == stop.Callback {
 		token = e.Core.Drain.Callback
-	default:
+	} else if class != stop.Work {
 		token = e.Core.Drain.Incidental
 	}
-	if class == stop.Background && !d.servesAnyway(c) {
+	if class == stop.Background && !e.servesAnyway(c) {
 		return errStopping
 	}
-	if maker != nil && c.mode == posted && isStreaming(maker.call) {
-		d.lastLink.Store(maker)
+	if maker.Kind == KindMessage && c.IsOneWay() {
+		d.lastLink.Store(new(maker.Handle))
 	}
-	c.local.Caller = c.local.Caller.WithToken(token)
+	c.SetToken(token)
 	return nil
 }
 
-// makerOf returns the running method or callback of this vat that ctx belongs to, or nil. A Do function has no context of
-// its own, so its actor's context belongs to it while it runs. A callback also makes the calls of its own goroutine.
-func (e *Engine) makerOf(ctx context.Context) *Incoming {
-	m := IncomingOf(ctx)
-	if m == nil || m.Err() != nil {
-		if m = holderOf(ctx); !m.isCallback() || !m.direct().isDo {
-			m = runningOn.Of(pool.CurrentGoroutine())
-		}
-		if !m.isCallback() {
-			return nil
-		}
-	}
-	if m.e != e || m.Err() != nil {
-		return nil
-	}
-	return m
-}
-
-// class returns the class of a method or callback, which may be nil.
-func (m *Incoming) class() stop.Class {
-	if m == nil || m.binding == nil || m.lifetimeNow() == excused {
-		return stop.Background
-	}
-	class := session.ClassOf(m.call.Method, m.call.Caller)
-	switch {
-	case isDelivery(m.call):
-		return stop.Callback
-	case !m.isCallback():
-	case m.wentOn.Load(): // It has become a goroutine, which may last as long as its actor.
-		return stop.Background
-	case class == stop.Work && !m.direct().isDo:
-		return stop.Callback
-	}
-	return class
-}
-
-// isCallback reports whether m, which may be nil, is a timer, a monitor or a Do function.
-func (m *Incoming) isCallback() bool {
-	return m != nil && m.direct() != nil && m.direct().callback != nil
-}
-
 // servesAnyway reports whether the stop admits c, although it doesn't wait for whoever has made c.
-func (d *drain) servesAnyway(c *Call) bool {
-	if of := deputyOf(c); of != nil && of.isIncidental {
+func (e *Engine) servesAnyway(c Outgoing) bool {
+	if _, isIncidental := c.IsResent(); isIncidental {
 		return true
 	}
-	state := &c.e.Core.Drain
+	d, state := &e.drain, &e.Core.Drain
 	hasWork := state.HasWork.Load() || d.awaited.Load() > 0
 	if state.Phase() < stop.StoppingObjects {
 		return hasWork
 	}
 	hasWork = hasWork || d.admitsAll.Load() && d.open.Load() > 0
-	if !hasWork && (!d.admitsAll.Load() || c.needsCredit()) {
+	if !hasWork && (!d.admitsAll.Load() || c.IsMessage()) {
 		return false
 	}
-	h := receiverOf(c)
+	h := c.Receiver()
 	if h != nil && dormant.ConfigOf(h) != nil && !state.HasAccepted.Load() && (!hasWork || d.keepsDormant.Load()) {
 		return false // It would be activated again.
 	}
-	return stoppedBy(h) == nil && !(h == nil && c.needsCredit() && waitsInVain(c))
-}
-
-// waitsInVain reports whether c would wait for a host that won't come. A message would be accepted, and then be lost.
-func waitsInVain(c *Call) (is bool) {
-	c.e.Loop.Run(func() {
-		if o, isObject := flow.RouteOf(c.to.destination()).Receiver.(*session.Object); isObject {
-			relay, isRelay := o.Host.(driver.Holder)
-			is = isRelay && errors.Is(relay.Waits(), stop.ErrLastHost)
-		}
-	})
-	return is
+	return stoppedBy(h) == nil && !(h == nil && c.IsMessage() && c.WaitsInVain()) // A message would be accepted, and then be lost.
 }
 
 // refusesParcel reports whether c, a goroutine's message that has just got its parcel, could only become a dead letter. The stop
 // waits for c from now on. But it may have ended actors since prepare, which also can't see beyond a relay that has no object.
-func (d *drain) refusesParcel(c *Call) bool {
-	if c.e.Core.Drain.Phase() < stop.StoppingObjects || c.local.Caller.IsCallback() || deputyOf(c) != nil ||
-		c.e.makerOf(c.ctx).class() != stop.Background || d.isInShutdown() {
+func (e *Engine) refusesParcel(c Outgoing) bool {
+	if e.Core.Drain.Phase() < stop.StoppingObjects {
 		return false
 	}
-	h := receiverOf(c)
+	d := &e.drain
+	if isResent, _ := c.IsResent(); c.HasCallbackToken() || isResent || c.Maker().Class != stop.Background || d.isInShutdown() {
+		return false
+	}
+	h := c.Receiver()
 	if h == nil {
 		h = d.awaitOwnName(c)
 	}
@@ -230,29 +174,15 @@ type OwnNames map[string]*actors.Host
 // SetOwnNames replaces the vat's own names. The caller must not change them afterward.
 func (e *Engine) SetOwnNames(names OwnNames) { e.drain.ownNames.Store(&names) }
 
-// A NamedRelay is the host of a reconnecting reference.
-type NamedRelay interface {
-	// FoundBy returns the name that the relay looks up, or "".
-	FoundBy() string
-	// AwaitHost returns the destination of the next call, which the caller must release. It returns nil if the lookup finds
-	// no host, or cancel is closed.
-	AwaitHost(cancel <-chan struct{}) graph.Destination
-}
-
-// awaitOwnName is receiverOf for a message on a reconnecting reference to one of the vat's own names. A new reference isn't
+// awaitOwnName is Outgoing.Receiver for a message on a reconnecting reference to one of the vat's own names. A new reference isn't
 // connected yet, and an old one disconnects when its actor stops. So only the lookup tells whether the message could run, and
 // the sender has to wait for it to get an error. If the name has no host, the message waits for one: a successor may be about to publish it.
-func (d *drain) awaitOwnName(c *Call) (h *actors.Host) {
+func (d *drain) awaitOwnName(c Outgoing) *actors.Host {
 	names := d.ownNames.Load()
 	if names == nil {
 		return nil
 	}
-	var relay NamedRelay
-	c.e.Loop.Run(func() {
-		if o, isObject := session.Behind(c.to.destination(), nil).(*session.Object); isObject {
-			relay, _ = o.Host.(NamedRelay)
-		}
-	})
+	relay := c.Relay()
 	if relay == nil {
 		return nil
 	}
@@ -260,20 +190,10 @@ func (d *drain) awaitOwnName(c *Call) (h *actors.Host) {
 	if !isOwn {
 		return nil
 	}
-	var cancel <-chan struct{}
-	if !IsForgotten(c.ctx) {
-		cancel = c.ctx.Done()
-	}
-	to := relay.AwaitHost(cancel)
-	if to == nil {
+	h, hasHost := c.AwaitReceiver(relay)
+	if !hasHost {
 		return stopped // Giving the name up doesn't admit what was refused a moment earlier.
 	}
-	c.e.Loop.Run(func() {
-		defer to.Release()
-		if b := bindingAt(flow.RouteOf(to).Receiver); b != nil {
-			h = b.host()
-		}
-	})
 	return h
 }
 
@@ -308,22 +228,6 @@ func (e *Engine) objectOf(c capnp.Client) (o *object) {
 		}
 	})
 	return o
-}
-
-// receiverOf returns the actor of its own vat that c is known to lead to, or nil.
-func receiverOf(c *Call) *actors.Host {
-	o := c.to.object()
-	if o == nil && (c.raw == nil || c.needsCredit()) { // The caller of a raw call may hold locks that a turn needs.
-		c.e.Loop.Run(func() {
-			if b := bindingAt(flow.RouteOf(c.to.destination()).Receiver); b != nil {
-				o = b.object
-			}
-		})
-	}
-	if o == nil || o.isPlain() {
-		return nil
-	}
-	return o.host()
 }
 
 // stoppedBy returns why an actor has stopped, or nil. h may be nil.

@@ -23,7 +23,7 @@ func (e *Engine) IsExcused(r *session.Response) bool {
 // ExcuseCaller implements stop.Sequence.ExcuseCaller. It also excuses the local methods that wait for the calling one.
 func (e *Engine) ExcuseCaller(s *actors.Supervisor) {
 	m := runningOn.Of(pool.CurrentGoroutine())
-	if m == nil || m.e != e && !slices.Contains(e.mailboxes(s), &m.binding.box) {
+	if m == nil || m.e != e && !slices.Contains(e.Mailboxes(s), &m.binding.box) {
 		return
 	}
 	m = callOf(m.entry.Work) // That ties a Message.

@@ -13,7 +13,6 @@ import (
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
-	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // losses records the work that a graceful stop drops or refuses before its deadline, for its result.
@@ -43,15 +42,18 @@ func CountDropped(ctx context.Context, values int) {
 	}
 }
 
-// noteError records err, the error of c, if the stop has kept a callback's call from its receiver: that has stopped, with this
+func (*drain) noteError(c *Call, err error) { c.e.failed(Outgoing{c}, err) }
+
+// failed records err, the error of c, if the stop has kept a callback's call from its receiver: that has stopped, with this
 // vat or with a peer, or the call has waited in vain for a next host. Background calls that are made on its behalf, such as
 // lookups, don't count: the next attempt may succeed.
-func (l *losses) noteError(c *Call, err error) {
-	if !c.local.Caller.IsCallback() || c.e.Core.Drain.Phase() < stop.StoppingObjects || session.ClassOf(c.local.Method, nil) == stop.Background {
+func (e *Engine) failed(c Outgoing, err error) {
+	if !c.HasCallbackToken() || e.Core.Drain.Phase() < stop.StoppingObjects || c.Declared() == stop.Background {
 		return
 	}
-	_, isCompanion := l.companions.Load(c.host)
-	if errors.Is(err, rpc.ErrClosed) || isCompanion && exc.IsType(err, exc.Disconnected) || c.host == nil && errors.Is(err, context.DeadlineExceeded) {
+	l, host := &e.drain.losses, c.FailedAt()
+	_, isCompanion := l.companions.Load(host)
+	if errors.Is(err, rpc.ErrClosed) || isCompanion && exc.IsType(err, exc.Disconnected) || host == nil && errors.Is(err, context.DeadlineExceeded) {
 		l.refusal.CompareAndSwap(nil, new(err))
 	}
 }

@@ -132,8 +132,19 @@ func (m pageMessage) endWithOutcome(err error) {
 	}
 }
 
-// excuseMessages ends the written messages of a stopping peer as delivered, if the page has stalled. Otherwise that stop would
-// wait for them until its deadline. The page's connection still expects their answers, so their number is bounded. It runs between turns.
+// ExcuseStalledPages ends the written messages of a stopping peer as delivered, if their page has stalled. Otherwise that stop
+// would wait for them until its deadline. It runs between turns.
+func ExcuseStalledPages(stopping *session.Session) {
+	isDone := map[*binding]bool{}
+	for _, r := range stopping.OpenAnswers() {
+		if m := placeOf(r).at; m != nil && m.binding != nil && m.binding.isPage && !isDone[m.binding] {
+			isDone[m.binding] = true
+			m.binding.excuseMessages(stopping)
+		}
+	}
+}
+
+// excuseMessages is ExcuseStalledPages for one object. The page's connection still expects the answers, so their number is bounded.
 func (b *binding) excuseMessages(of *session.Session) {
 	page, now := b.pageState(), time.Now()
 	if b.e.Uptime()-time.Duration(page.answeredAt.Load()) < pagePatience {

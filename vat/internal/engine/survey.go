@@ -4,13 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
-	"github.com/vatwork/vatwork/internal/mailbox"
-	"github.com/vatwork/vatwork/vat/internal/fault"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -25,12 +20,12 @@ func (n Count) Awaited() int { return n[stop.Work] + n[stop.Incidental] + n[stop
 // A Survey is the state of a stopping vat at one moment.
 type Survey struct {
 	session.Workload
-	HasWork   bool        // of the class stop.Work
-	IsIdle    bool        // Nothing is in progress in this vat, except for callbacks that have been canceled.
-	IsSettled bool        // Nor is anything in the peers that are stopping, too.
-	Callbacks []*Incoming // timers, monitors and reminders that are running, and haven't been canceled
-	Progress  uint64      // changes when work makes a call
-	Lost      int         // one-way messages that the stop was waiting for when their sessions ended
+	HasWork   bool     // of the class stop.Work
+	IsIdle    bool     // Nothing is in progress in this vat, except for callbacks that have been canceled.
+	IsSettled bool     // Nor is anything in the peers that are stopping, too.
+	Callbacks []Handle // timers, monitors and reminders that are running, and haven't been canceled
+	Progress  uint64   // changes when work makes a call
+	Lost      int      // one-way messages that the stop was waiting for when their sessions ended
 
 	AwaitsOnlyPages bool // All work has ended, except for the calls that EndPageSubscriptions would end.
 }
@@ -50,18 +45,17 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 	admittedCallbacks, hasShutdowns := d.AdmittedCallbacks.Load(), e.AwaitedShutdowns() > 0
 	var n Count
 	if isFinishing {
-		for _, box := range e.mailboxes(s) {
-			box.Each(func(x *mailbox.Entry, count int, place mailbox.Place) {
-				class, m := classAt(x), callbackAt(x, place)
-				if class == stop.Background || m != nil && m.Err() != nil {
-					return
+		for _, box := range e.Mailboxes(s) {
+			for w := range e.Queued(box) {
+				if w.Kind == KindCanceled {
+					continue
 				}
-				n[class] += count
-				e.drain.watched.Store(box)
-				if m != nil {
-					now.Callbacks = append(now.Callbacks, m)
+				n[w.Class] += w.Count()
+				e.WatchMailbox(box)
+				if w.Kind == KindCallback {
+					now.Callbacks = append(now.Callbacks, w.Handle)
 				}
-			})
+			}
 		}
 	}
 	e.Loop.RunAfter(func() {
@@ -77,9 +71,9 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 		}
 		hasShutdowns = hasShutdowns || e.AwaitedShutdowns() > 0
 		isActive := n.Awaited() > 0 || hasShutdowns || !isFinishing || d.Admitted.Load() != admitted
-		for _, p := range e.unacknowledged() {
-			n[session.ClassOf(p.call.local.Method, p.call.local.Caller)]++
-			isActive = isActive || !p.charge.HasEntered() || !held.Hostless[p.sent().local.Results]
+		for _, w := range e.unacknowledged() {
+			n[w.Class]++
+			isActive = isActive || !held.Hostless[w.Results]
 		}
 		now.Workload, now.Progress, now.Lost = e.Core.Workload(), d.AdmittedWork.Load(), e.drain.lost
 		now.HasWork = !isFinishing || n[stop.Work] > 0 || now.HasAccepted || now.Progress != admittedWork
@@ -97,8 +91,8 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 
 // CancelCallbacks cancels the contexts of the running callbacks.
 func (now Survey) CancelCallbacks() {
-	for _, m := range now.Callbacks {
-		m.interrupt(fault.ErrorOf(errStopping.AfterRun())) // Its calls fail with this cause, and may have begun.
+	for _, callback := range now.Callbacks {
+		callback.Cancel(errStopping.AfterRun()) // Its calls fail with this cause, and may have begun.
 	}
 }
 
@@ -110,9 +104,6 @@ func (now Survey) DescribeCallbacks() string {
 	return fmt.Sprintf("%d callbacks were still running, such as %s (if it is endless, let it call vat.GoUntilShutdown, so that it "+
 		"ends with the stop)", len(now.Callbacks), now.Callbacks[0].Title())
 }
-
-// Title names the method of m and its object.
-func (m *Incoming) Title() string { return new(m.method()).String() + " of " + m.binding.Name() }
 
 // Emptied returns a channel that gets a value when it is worth repeating the latest Survey early.
 func (e *Engine) Emptied() <-chan struct{} { return e.drain.emptied }
@@ -131,115 +122,38 @@ func (d *drain) surveySoon() {
 	}
 }
 
-// mailboxes lets the calls in the loop reach their mailboxes, and returns those of the vat's objects.
-func (e *Engine) mailboxes(s *actors.Supervisor) (all []*mailbox.Mailbox) {
-	e.Loop.RunAfter(func() {})
-	for _, h := range s.Hosts() {
-		if b, ok := h.Queue().(*binding); ok {
-			all = append(all, &b.box)
-		}
-	}
-	e.drain.plain.mu.Lock()
-	defer e.drain.plain.mu.Unlock()
-	for b := range e.drain.plain.all {
-		if !b.isPage { // see session.Drainer
-			all = append(all, &b.box)
-		}
-	}
-	return all
-}
-
-// unacknowledged returns the parcels that a stop waits for, in a turn.
-func (e *Engine) unacknowledged() (all []*parcel) {
-	for _, work := range e.outgoing.Running() {
-		if p := work.(*parcel); !p.charge.HasEntered() || !p.outlastsStop() {
-			all = append(all, p)
-		}
-	}
-	return all
-}
-
-// outlastsStop reports whether the method of p is long-lived at a peer, or is waiting for this stop. It runs in a turn.
-func (p *parcel) outlastsStop() bool {
-	c := p.sent()
-	if d := c.direct(); d != nil && d.lifetimeNow() == excused {
-		return true
-	}
-	return c.local.Results.IsLongLived() || c.e.IsExcused(c.local.Results)
-}
-
-// classAt returns the class of an entry. It runs under the mailbox's lock.
-func classAt(x *mailbox.Entry) stop.Class {
-	if s := seriesOf(x.Work); s != nil {
-		m, isRunning := x.Work.(*Message)
-		isExcused := isRunning && m.state.Load() == tied && m.Params().lifetimeNow() == excused
-		if isExcused || s.batch != nil && s.caller.Stream != 0 && s.batch.e.mayAbort(s.batch.call) {
-			return stop.Background
-		}
-		return session.ClassOf(rpc.Method{}, s.caller)
-	}
-	m := callOf(x.Work) // nil for a chore
-	if class := m.class(); class != stop.Background && !m.e.mayAbort(m.call) {
-		return class
-	}
-	return stop.Background
-}
-
-// callbackAt returns the running timer, monitor, reminder or later Do function of an entry, or nil. It runs under the
-// mailbox's lock.
-func callbackAt(x *mailbox.Entry, place mailbox.Place) *Incoming {
-	if place == mailbox.Queued || seriesOf(x.Work) != nil {
-		return nil
-	}
-	m := callOf(x.Work)
-	if m != nil && (m.isCallback() && m.class() != stop.Work || session.ClassOf(m.call.Method, nil) == stop.Callback) {
-		return m
-	}
-	return nil
-}
-
-// mayAbort reports whether c may be a callback of a call that the stop aborts. Its session knows, and counts it if it isn't.
-func (e *Engine) mayAbort(c *session.Call) bool {
-	return c.From != nil && e.IsDraining() && e.Core.Drain.AbortsOwnCalls && (!isStreaming(c) || c.Caller.Stream != 0)
-}
-
-func seriesOf(work any) *series {
-	if m, isMessage := work.(*Message); isMessage {
-		return m.use.series
-	}
-	s, _ := work.(*series)
-	return s
-}
+// unacknowledged returns the sent messages that a stop waits for, in a turn.
+func (e *Engine) unacknowledged() []Work { return slices.DeleteFunc(e.Sent(), Work.IsLongLived) }
 
 // Leftover describes the work in mailboxes that a stop cuts off: everything that Survey waits for, except for running
 // callbacks. It leaves out the calls of peers whose sessions have calls in flight, because those are counted, too.
 // admitted is an earlier value of Drain.Admitted, which reveals a chain of messages that is between two mailboxes.
 func (e *Engine) Leftover(s *actors.Supervisor, admitted uint64) (texts []string) {
-	boxes := e.mailboxes(s)
+	boxes := e.Mailboxes(s)
 	var calls, messages, callbacks, sent int
 	isCounted := map[*session.Session]bool{}
 	e.Loop.Run(func() { // Open parcels close before this turn.
 		for _, peer := range e.Core.Sessions() {
 			isCounted[peer] = peer.HasCalls()
 		}
-		for _, p := range e.unacknowledged() {
-			if !p.hasArrived(boxes) {
-				sent += p.count()
+		for _, w := range e.unacknowledged() {
+			if box := w.ArrivedAt(); box == nil || !slices.Contains(boxes, box) {
+				sent += w.Count()
 			}
 		}
 	})
 	for _, box := range boxes {
-		box.Each(func(x *mailbox.Entry, count int, place mailbox.Place) {
+		for w := range e.Queued(box) {
 			switch {
-			case classAt(x) == stop.Background || callbackAt(x, place) != nil || isCounted[sessionOf(x.Work)]:
-			case x.Kind == mailbox.Callback:
-				callbacks += count
-			case x.Kind.IsCall():
-				calls += count
-			default:
-				messages += count
+			case isCounted[w.From]:
+			case w.Kind == KindFunction:
+				callbacks += w.Count()
+			case w.Kind == KindCall:
+				calls += w.Count()
+			case w.Kind == KindMessage:
+				messages += w.Count()
 			}
-		})
+		}
 	}
 	if calls+messages+sent > 0 {
 		texts = append(texts, fmt.Sprintf(
@@ -247,60 +161,11 @@ func (e *Engine) Leftover(s *actors.Supervisor, admitted uint64) (texts []string
 	}
 	m := e.drain.lastLink.Load()
 	if m != nil && (messages > 0 || e.Core.Drain.Admitted.Load() != admitted) {
-		texts = append(texts, m.Title()+" was sending further messages (if that chain is endless, send them with the actor's "+
+		texts = append(texts, (*m).Title()+" was sending further messages (if that chain is endless, send them with the actor's "+
 			"context, self.Context() or vat.ActorOf(ctx).Context(), so that it ends with the stop)")
 	}
 	if callbacks > 0 {
 		texts = append(texts, fmt.Sprintf("%d runs of timers, monitors or Do had not finished", callbacks))
 	}
 	return texts
-}
-
-// sessionOf returns the session that the work of an entry has come by, or nil.
-func sessionOf(work any) *session.Session {
-	if s := seriesOf(work); s != nil {
-		if s.batch == nil {
-			return nil
-		}
-		return s.batch.call.From
-	}
-	return callOf(work).call.From
-}
-
-// hasArrived reports whether p is in one of boxes, in a turn.
-func (p *parcel) hasArrived(boxes []*mailbox.Mailbox) bool {
-	if !p.charge.HasEntered() { // It hasn't reached the loop yet.
-		return false
-	}
-	m := p.trace().at
-	return m != nil && slices.Contains(boxes, &m.binding.box)
-}
-
-// DescribeCall implements peers.Config.DescribeCall.
-func DescribeCall(r *session.Response) (count int, method func() capnp.Method) {
-	if c, isOwn := r.Owner.(SentCall); isOwn {
-		if c.carriedParcel() != nil { // Leftover counts its messages.
-			return 0, nil
-		}
-		named := *c.method
-		return 1, func() capnp.Method { return named }
-	}
-	call := r.Place().Call
-	if call == nil {
-		return 1, nil
-	}
-	if p, isBatch := call.Owner.(*peerBatch); isBatch {
-		return int(p.left.Load()), nil
-	}
-	if m := placeOf(r).at; m != nil {
-		return 1, m.method
-	}
-	return 1, nil
-}
-
-func (p *parcel) count() int {
-	o := p.call.to.outbox.Load()
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return p.charge.Amount.Count
 }
