@@ -28,13 +28,6 @@ func (s *shutdown) serveStoppingPeers(context.Context) <-chan struct{} {
 }
 
 func (s *shutdown) deactivateObjects(ctx context.Context) <-chan struct{} {
-	s.local.KeepDormant(false)
-	s.runShutdowns(ctx, func() { s.endActors(ctx, deactivate) })
-	return nil
-}
-
-func (s *shutdown) deactivateAgain(ctx context.Context) <-chan struct{} {
-	s.local.KeepDormant(true)
 	s.runShutdowns(ctx, func() { s.endActors(ctx, deactivate) })
 	return nil
 }
@@ -45,7 +38,6 @@ func (s *shutdown) hasRunShutdowns(now engine.Survey) bool {
 }
 
 func (s *shutdown) stopShardUsers(ctx context.Context) <-chan struct{} {
-	s.local.KeepDormant(false)
 	s.runShutdowns(ctx, func() { s.endActors(ctx, stopUnlessDurable) })
 	return nil
 }
@@ -57,13 +49,12 @@ func (s *shutdown) serveNoPeers(context.Context) <-chan struct{} {
 
 func (s *shutdown) isRecalledOrCutOff(now engine.Survey) bool { return s.isCutOff || s.isRecalled(now) }
 
-// cutOffShardUsers counts the calls and messages that Shutdown methods have left. From now on, goroutines activate no objects.
+// cutOffShardUsers counts the calls and messages that Shutdown methods have left.
 func (s *shutdown) cutOffShardUsers(isInTime bool) {
 	if !isInTime {
 		s.unstopped = s.leftover(s.by(forActors), s.core.Drain.Admitted.Load())
 		s.isCutOff = s.unstopped != nil
 	}
-	s.local.KeepDormant(true)
 }
 
 // A release is the task of giving up the shards.
@@ -92,8 +83,6 @@ func (s *shutdown) releaseShards(ctx context.Context) <-chan struct{} {
 
 // stopActors stops the remaining actors, and releases the published objects. It waits for their Shutdown methods.
 func (s *shutdown) stopActors(ctx context.Context) <-chan struct{} {
-	s.local.AdmitShutdowns(true)
-	defer s.local.AdmitShutdowns(false)
 	if s.plan.Unpublish != nil {
 		s.plan.Unpublish()
 	}
@@ -159,10 +148,8 @@ func (s *shutdown) closeVat(ctx context.Context) <-chan struct{} {
 	return nil
 }
 
-// runShutdowns runs tasks that call Shutdown methods, and admits all local calls meanwhile. It waits until ctx is done.
+// runShutdowns runs tasks that call Shutdown methods. It waits for them until ctx is done.
 func (s *shutdown) runShutdowns(ctx context.Context, tasks ...func()) (done <-chan struct{}) {
-	s.local.AdmitShutdowns(true)
-	defer s.local.AdmitShutdowns(false)
 	done = s.startTasks(tasks...)
 	s.await(ctx, done, always)
 	_ = s.awaitOverdue(ctx) // stopActors reports them.

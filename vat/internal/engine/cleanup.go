@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
@@ -23,8 +22,7 @@ type cleanups struct {
 
 	awaitsOverdue bool // Without a deadline, Policy.StopTimeout is the only bound. It is set before the stop begins.
 
-	admitsAll    atomic.Bool // see AdmitShutdowns
-	keepsDormant atomic.Bool // see KeepDormant
+	served StageServes
 
 	goroutines sync.Map // has the pool.GoroutineID of each running Shutdown method
 	running    atomic.Int32
@@ -33,12 +31,11 @@ type cleanups struct {
 // handoverTokenLife is far longer than a handover waits for a Shutdown method.
 const handoverTokenLife = time.Minute
 
-// AdmitShutdowns sets whether the stop admits all local calls. It does while it shuts actors down, because goroutines may clean up
-// when their actor's context ends. Messages could be lost, so they are admitted only during a cleanup.
-func (e *Engine) AdmitShutdowns(admits bool) { e.drain.admitsAll.Store(admits) }
+// StageServes has the fields of policy.State that the stages set.
+type StageServes struct{ All, KeepsDormant atomic.Bool }
 
-// KeepDormant refuses the calls of goroutines to the durable objects of this vat, so that they don't activate them again.
-func (e *Engine) KeepDormant(keeps bool) { e.drain.keepsDormant.Store(keeps) }
+// Serves returns what the current stage serves.
+func (e *Engine) Serves() *StageServes { return &e.drain.served }
 
 // AwaitedShutdowns returns the number of cleanups that the stop awaits.
 func (e *Engine) AwaitedShutdowns() int { return int(e.drain.awaited.Load()) }
@@ -57,7 +54,7 @@ func (e *Engine) BeginHandover() (end func()) {
 func (b *binding) BeginCleanup() (end func(overdue <-chan struct{})) {
 	d := &b.e.drain
 	isMoving := d.handovers.Load() > 0 && dormant.ConfigOf(b.host()) != nil
-	endWait := d.awaitIf(b.e.hasAccepted() || d.admitsAll.Load() || isMoving)
+	endWait := d.awaitIf(b.e.hasAccepted() || d.served.All.Load() || isMoving)
 	d.open.Add(1)
 	return func(overdue <-chan struct{}) {
 		if overdue == nil || !b.e.IsDraining() || b.AwaitsStop() {
@@ -122,12 +119,4 @@ func (d *cleanups) isInShutdown() bool {
 	_, isOwn := d.goroutines.Load(own)
 	_, isHelper := d.goroutines.Load(creator)
 	return isOwn || isHelper
-}
-
-// shutdownClass returns the class of the calls that Shutdown methods make now.
-func (d *cleanups) shutdownClass() stop.Class {
-	if d.awaited.Load() > 0 || d.handovers.Load() > 0 || d.admitsAll.Load() {
-		return stop.Callback
-	}
-	return stop.Incidental
 }

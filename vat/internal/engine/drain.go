@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability"
-	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
@@ -19,9 +17,10 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/shutdown/policy"
 )
 
-// This file classifies and admits local calls during a graceful stop: see stop.Class. survey.go finds out what is left, and
+// This file has the state of a graceful stop. admission.go admits local calls, survey.go finds out what is left, and
 // drain_peers.go asks other stopping vats. The phase and the settings are in session.Drain.
 
 // drain is what an engine observes during a graceful stop.
@@ -67,11 +66,6 @@ func (e *Engine) IsDraining() bool { return e.Core.Drain.Phase() != stop.Serving
 // hasAccepted reports whether calls of the class stop.Work may be in progress.
 func (e *Engine) hasAccepted() bool { return !e.isFinishing() || e.Core.Drain.HasAccepted.Load() }
 
-// AdmitsDeliveries implements stop.Sequence.AdmitsDeliveries.
-func (e *Engine) AdmitsDeliveries() bool {
-	return e.Core.Drain.Phase() < stop.StoppingObjects && (e.hasAccepted() || e.drain.peersHaveAccepted.Load())
-}
-
 // CountLost counts the one-way messages to a peer whose session is ending, in a turn. Other calls fail to their callers.
 func (e *Engine) CountLost(s *session.Session) {
 	for _, w := range e.Sent() {
@@ -81,90 +75,19 @@ func (e *Engine) CountLost(s *session.Session) {
 	}
 }
 
-var errStopping = (&rpc.Exception{Type: rpc.Failed, Reason: "the vat is stopping", Cause: rpc.ErrClosed}).BeforeRun()
-
-func (*drain) admitCall(c *Call) error { return c.e.admit(Outgoing{c}) }
-
-// admit gives c the drain token that it needs, or refuses it because its vat is stopping.
-func (e *Engine) admit(c Outgoing) error {
-	d := &e.drain
-	if c.HasCredit() { // It has its token.
-		if e.refusesParcel(c) {
-			return errStopping
-		}
-		return nil
+func (d *drain) admitCall(c *Call) error {
+	if c.e.isFinishing() || d.handovers.Load() > 0 {
+		return c.e.admit(Outgoing{c})
 	}
-	if !e.isFinishing() || c.Declared() == stop.Background {
-		if !e.isFinishing() && d.handovers.Load() > 0 && d.isInShutdown() {
-			c.SetToken(&rpc.Token{Expires: time.Now().Add(handoverTokenLife), IsIncidental: true, IsCallback: true})
-		} else {
-			c.InheritToken()
-		}
-		return nil
-	}
-	maker := c.Maker()
-	class := maker.Class
-	if c.IsDelivery() {
-		class = stop.Callback
-	} else if class == stop.Background && d.isInShutdown() {
-		class = d.shutdownClass()
-		if errors.Is(stoppedBy(c.Receiver()), rpc.ErrClosed) {
-			c.SetToken(e.Core.Drain.Callback) // for noteError
-			return errStopping
-		}
-	}
-	var token *rpc.Token // The session adds that of stop.Work.
-	if class == stop.Callback {
-		token = e.Core.Drain.Callback
-	} else if class != stop.Work {
-		token = e.Core.Drain.Incidental
-	}
-	if class == stop.Background && !e.servesAnyway(c) {
-		return errStopping
-	}
-	if maker.Kind == KindMessage && c.IsOneWay() {
-		d.lastLink.Store(new(maker.Handle))
-	}
-	c.SetToken(token)
+	Outgoing{c}.InheritToken()
 	return nil
 }
 
-// servesAnyway reports whether the stop admits c, although it doesn't wait for whoever has made c.
-func (e *Engine) servesAnyway(c Outgoing) bool {
-	if _, isIncidental := c.IsResent(); isIncidental {
-		return true
+func (*drain) recheckMessage(c *Call) error {
+	if c.e.isFinishing() {
+		return c.e.recheck(Outgoing{c})
 	}
-	d, state := &e.drain, &e.Core.Drain
-	hasWork := state.HasWork.Load() || d.awaited.Load() > 0
-	if state.Phase() < stop.StoppingObjects {
-		return hasWork
-	}
-	hasWork = hasWork || d.admitsAll.Load() && d.open.Load() > 0
-	if !hasWork && (!d.admitsAll.Load() || c.IsMessage()) {
-		return false
-	}
-	h := c.Receiver()
-	if h != nil && dormant.ConfigOf(h) != nil && !state.HasAccepted.Load() && (!hasWork || d.keepsDormant.Load()) {
-		return false // It would be activated again.
-	}
-	return stoppedBy(h) == nil && !(h == nil && c.IsMessage() && c.WaitsInVain()) // A message would be accepted, and then be lost.
-}
-
-// refusesParcel reports whether c, a goroutine's message that has just got its parcel, could only become a dead letter. The stop
-// waits for c from now on. But it may have ended actors since prepare, which also can't see beyond a relay that has no object.
-func (e *Engine) refusesParcel(c Outgoing) bool {
-	if e.Core.Drain.Phase() < stop.StoppingObjects {
-		return false
-	}
-	d := &e.drain
-	if isResent, _ := c.IsResent(); c.HasCallbackToken() || isResent || c.Maker().Class != stop.Background || d.isInShutdown() {
-		return false
-	}
-	h := c.Receiver()
-	if h == nil {
-		h = d.awaitOwnName(c)
-	}
-	return stoppedBy(h) != nil
+	return nil
 }
 
 // OwnNames has the names that a stopping vat publishes itself, or was the last to publish. The value is the name's actor if that
@@ -241,7 +164,7 @@ func stoppedBy(h *actors.Host) error {
 // AdmitsCallbacks reports whether a callback of the actor may be queued. During a stop, it may while accepted work remains,
 // or while another call on this actor has given up its turn, because that may be waiting for a timer.
 func (b *binding) AdmitsCallbacks() bool {
-	if b.e.hasAccepted() {
+	if !b.e.isFinishing() || b.e.admitTimer() != policy.ServeIfAwaited {
 		return true
 	}
 	isAwaited := false
@@ -251,15 +174,14 @@ func (b *binding) AdmitsCallbacks() bool {
 	return isAwaited
 }
 
-// admitCallback counts a callback that is about to be queued, and returns its context. After the accepted work, it is only
-// incidental. Otherwise it would admit further calls that wait for the next callback.
+// admitCallback counts a callback that is about to be queued, and returns its context.
 func (*drain) admitCallback(e *Engine) *rpc.CallContext {
 	if !e.isFinishing() {
 		return nil
 	}
 	state := &e.Core.Drain
 	c := &rpc.CallContext{Token: state.Incidental}
-	if state.HasAccepted.Load() {
+	if e.admitTimer() == policy.ServeAsCallback {
 		c.Token = state.Callback
 	}
 	state.Count(session.ClassOf(rpc.Method{}, c))
