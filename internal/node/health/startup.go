@@ -41,10 +41,13 @@ func NewStartup(node context.Context) (*Startup, context.Context) {
 	return s, context.WithValue(node, startupKey{}, s)
 }
 
+// StartupOf returns the Startup in a node's context.
+func StartupOf(node context.Context) *Startup { return node.Value(startupKey{}).(*Startup) }
+
 // BeginStep makes a node unready until end is called with the step's result. node is the node's context. The step must
 // run with the returned context.
 func BeginStep(ctx, node context.Context, name string) (_ context.Context, end func(error)) {
-	s, x := node.Value(startupKey{}).(*Startup), &step{name: name}
+	s, x := StartupOf(node), &step{name: name}
 	s.change(func() { s.pending = append(s.pending, x) })
 	return context.WithValue(ctx, stepKey{}, x), func(err error) {
 		s.change(func() {

@@ -7,9 +7,6 @@ import (
 	"time"
 )
 
-// On a busy machine, a collection takes seconds. A hundred times as long would be minutes.
-func init() { forced.delay, forced.share = 10*time.Millisecond, 10 }
-
 // TestCollections counts the collections that follow new references: at once, and later.
 func TestCollections(t *testing.T) {
 	for name, test := range map[string]struct {
@@ -38,15 +35,5 @@ func TestCollections(t *testing.T) {
 				t.Errorf("%s: %d collections at once and %d in all, want %d and %d", name, atOnce, inAll, test.atOnce, test.inAll)
 			}
 		})
-	}
-}
-
-// Held returns how many references are counted.
-func Held() int64 { return forced.held.Load() }
-
-// AwaitIdle waits until no collection is due or running.
-func AwaitIdle() {
-	for forced.isScheduled.Load() || forced.isUrgent.Load() || forced.hasNew.Load() {
-		time.Sleep(time.Millisecond)
 	}
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-package health_test
+package ops
 
 import (
 	"database/sql"

@@ -1,4 +1,4 @@
-package collector_test
+package collected
 
 import (
 	"context"
@@ -12,6 +12,9 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/collector"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
+
+// On a busy machine, a collection takes seconds. A hundred times as long would be minutes.
+func init() { collector.Hurry() }
 
 // A forgotten is an object that reports its end.
 type forgotten chan struct{}

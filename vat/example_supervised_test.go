@@ -1,4 +1,4 @@
-package actors_test
+package vat_test
 
 import (
 	"context"
@@ -19,7 +19,7 @@ func newFlaky(context.Context, vat.Actor) (flaky, error) { return flaky{}, nil }
 func (flaky) work(context.Context) (int, error) { panic("out of order") }
 
 // This actor may restart once a minute, so its second panic stops it.
-func Example() {
+func ExampleSupervised() {
 	ctx := context.Background()
 	v, err := vat.New(vat.Config{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
