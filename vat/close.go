@@ -3,19 +3,16 @@ package vat
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/shutdown"
 )
-
-var errClosing = rpc.Closing("the vat is closing")
 
 // Close stops the vat immediately: its sessions, its network and its goroutines. Calls in flight fail as disconnected;
 // use Shutdown to drain them. Local calls on plain objects go on. Close does not wait for objects' methods, including Shutdown. It is idempotent.
 func (v *Vat) Close() error { return v.closing() }
 
 func (v *Vat) close() error {
-	v.stop.isAborted.Store(v.stop.Phase() != stop.Stopped)
+	v.stop.NoteClose()
 	v.local.Stop()
 	err := v.peers.CloseAll()
 	v.end()
@@ -32,7 +29,7 @@ func (v *Vat) end() {
 		v.local.Loop.Run(v.offer.shared.Release)
 	}
 	v.local.Close()
-	v.supervisor.Close(errClosing, func() { v.system.Root.Stop(v.root) })
+	v.supervisor.Close(shutdown.ErrClosing, func() { v.system.Root.Stop(v.root) })
 	v.offer.client.Release()
 	// ActorSystem.Shutdown is left to the program. It frees nothing, and panics if it is called twice.
 }

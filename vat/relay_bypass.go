@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/shutdown"
 )
 
 // relayDrain is a Relay as a stop.Relay. It keeps these methods out of the API.
@@ -105,8 +106,8 @@ func (x *Relay) waitingCalls() []*session.Call { return session.WaitingAt(x.next
 
 // heldWork counts the calls of local code that wait at relays for a host that is about to be there. It runs in a turn.
 // Sessions count the calls of peers, and the engine counts messages.
-func (v *Vat) heldWork() engine.Held {
-	held := engine.Held{Hostless: map[*session.Response]bool{}}
+func (v *Vat) heldWork() shutdown.Held {
+	held := shutdown.Held{Hostless: map[*session.Response]bool{}}
 	for x := range v.relays {
 		if x.next == nil || x.onToken == nil {
 			continue
@@ -137,7 +138,7 @@ func (v *Vat) answerDrainStatus(call *session.Call) {
 	if call.Caller.DrainToken() != nil {
 		v.local.Unblock(call.From, held)
 	}
-	v.local.AnswerStatus(call)
+	v.stop.AnswerStatus(call)
 }
 
 // inheritToken lets c, a waiting call, take the bypass. It runs in a turn.

@@ -19,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/shutdown"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -281,7 +282,7 @@ func (o *owner) Panicked(m capnp.Method, reason any) {
 
 // Stopped implements actors.Owner.
 func (o *owner) Stopped(err error) {
-	if err != nil && err != errClosing && o.vat.ctx.Err() == nil { // not worth reporting if the vat ends, too
+	if err != nil && err != shutdown.ErrClosing && o.vat.ctx.Err() == nil { // not worth reporting if the vat ends, too
 		o.vat.observers.reportPanic(PanicEvent{Object: o.host.Name(), Reason: err, HasEnded: true, At: time.Now()})
 		o.vat.local.Repeats.Error("object stopped", "object", o.host.Name(), "err", err)
 	}

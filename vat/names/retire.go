@@ -10,7 +10,6 @@ import (
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
-	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // Retire moves reconnecting references from this node's objects to other hosts: see [Find]. It waits until all calls
@@ -23,15 +22,15 @@ func (r *Registry) Retire(ctx context.Context) {
 	r.mu.Lock()
 	host := r.host
 	r.host = capnp.Client{}
-	own := engine.OwnNames{}
+	own := map[string]bool{}
 	for name, o := range r.table.own {
 		if o.held && o.Publisher == r.cfg.ID {
-			own[name] = nil
+			own[name] = false
 		}
 	}
 	r.mu.Unlock()
 	if r.stopPhase() != stop.Serving {
-		r.adapter().SetOwnNames(own)
+		parts.Of(r.vat).Stop.SetOwnNames(own)
 	}
 	r.retire()
 	host.Release()
@@ -54,7 +53,7 @@ func (r *Registry) stopPhase() stop.Phase {
 // keepForShutdowns is called before a stop releases the published objects. Actors' Shutdown methods are still to run, and may
 // look up a name that only this node has. So it keeps the objects that needn't be released, until the vat closes.
 func (r *Registry) keepForShutdowns() {
-	local, sole, kept := r.adapter(), engine.OwnNames{}, map[string]capnp.Client{}
+	local, sole, kept := r.adapter(), map[string]bool{}, map[string]capnp.Client{}
 	r.mu.Lock()
 	for name, o := range r.table.own {
 		if o.held && o.Publisher == r.cfg.ID && !o.isShared() {
@@ -63,13 +62,13 @@ func (r *Registry) keepForShutdowns() {
 	}
 	r.mu.Unlock()
 	for name, c := range kept {
-		sole[name] = local.StoppedActor(c)
+		sole[name] = local.HasStopped(c)
 		if !local.OutlivesName(c) {
 			c.Release()
 			delete(kept, name)
 		}
 	}
-	local.SetOwnNames(sole) // A group's other members remain.
+	parts.Of(r.vat).Stop.SetOwnNames(sole) // A group's other members remain.
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.kept = kept

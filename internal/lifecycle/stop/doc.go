@@ -1,3 +1,3 @@
-// Package stop connects nodes and clients to the stop sequence, which is in vat/shutdown.go, without adding to the API of
-// package vat.
+// Package stop connects nodes and clients to the stop sequence, which is in vat/internal/shutdown, without adding to the
+// API of package vat.
 package stop

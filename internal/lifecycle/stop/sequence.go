@@ -46,6 +46,10 @@ type Sequence interface {
 	// methods have the token of a Callback, even if the vat isn't stopping, so that they can take a bypass.
 	BeginHandover() (end func())
 
+	// SetOwnNames replaces the names that the stopping vat publishes itself, or was the last to publish. The value is true if
+	// the name's actor had stopped before the vat gave the name up. The caller must not change the map afterward.
+	SetOwnNames(hasStopped map[string]bool)
+
 	// Relay returns the drain controls of relay, which is a *vat.Relay of this vat.
 	Relay(relay any) Relay
 }

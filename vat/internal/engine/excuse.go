@@ -20,6 +20,9 @@ func (e *Engine) IsExcused(r *session.Response) bool {
 	return placeOf(r).at.lifetimeNow() == excused || c != nil && e.LeadsToPage(c.Object)
 }
 
+// IsInMethod reports whether the calling goroutine is running a method or a callback, of any vat.
+func IsInMethod() bool { return runningOn.Of(pool.CurrentGoroutine()) != nil }
+
 // ExcuseCaller implements stop.Sequence.ExcuseCaller. It also excuses the local methods that wait for the calling one.
 func (e *Engine) ExcuseCaller(s *actors.Supervisor) {
 	m := runningOn.Of(pool.CurrentGoroutine())

@@ -147,12 +147,12 @@ func ExcuseStalledPages(stopping *session.Session) {
 // excuseMessages is ExcuseStalledPages for one object. The page's connection still expects the answers, so their number is bounded.
 func (b *binding) excuseMessages(of *session.Session) {
 	page, now := b.pageState(), time.Now()
-	if b.e.Uptime()-time.Duration(page.answeredAt.Load()) < pagePatience {
+	if b.e.Uptime()-time.Duration(page.answeredAt.Load()) < PagePatience {
 		return
 	}
 	for _, work := range b.box.Running() {
 		m := pageMessage{callOf(work)}
-		if m.Incoming == nil || m.call.From != of || (Active{m.Incoming, b}).Age(now) < pagePatience {
+		if m.Incoming == nil || m.call.From != of || (Active{m.Incoming, b}).Age(now) < PagePatience {
 			continue
 		}
 		if page.excused.Load() < mailbox.DefaultCalls && m.move(endedAtPage, writtenToPage) {

@@ -50,7 +50,7 @@ func (t *Tally) finished(err error) {
 	if err != nil {
 		t.Failed(err)
 		if e := t.cutOffBy.Load(); e != nil {
-			e.drain.dropped.Add(1)
+			e.drain.stopper.TopicDropped(1)
 		}
 	}
 	t.subtract(1)

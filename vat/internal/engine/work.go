@@ -120,7 +120,7 @@ func (e *Engine) Queued(box *mailbox.Mailbox) iter.Seq[Work] {
 	}
 }
 
-// WatchMailbox selects the mailbox whose running out of work the stop learns of at once. It replaces the previous one.
+// WatchMailbox selects the mailbox for Stopper.Emptied. It replaces the previous one.
 func (e *Engine) WatchMailbox(box *mailbox.Mailbox) { e.drain.watched.Store(box) }
 
 // Sent returns the one-way messages and stream items that have gone through the loop, and haven't ended. It runs in a turn.

@@ -1,11 +1,13 @@
-package engine
+package shutdown
 
 import (
 	"encoding/binary"
 	"errors"
+	"sync/atomic"
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -14,28 +16,31 @@ import (
 
 // A stopping vat calls rpc.DrainStatus on its peers, for three reasons. It learns which of its calls are subscriptions, which
 // it must not wait for, and which haven't begun, and so get its token after all. The peers look for deadlocks with the stop
-// (unblock.go). And vats that stop at the same time stay for each other, because the accepted work of one may still call
+// (see Unblock in package engine). And vats that stop at the same time stay for each other, because the accepted work of one may still call
 // another.
 //
 // The last is termination detection by counting (Mattern, 1987). A vat asks all stopping peers in waves. If two waves in a
 // row find each of them idle, with the same count of admitted work, then all were idle at the same moment. No call can have
 // been in transit either, because its sender would not have been idle.
 
-// drainPeers is what a vat knows about the stops of its peers, and what it tells them.
-type drainPeers struct {
-	all    map[*session.Session]*peerDrain
+// peers is what a vat knows about the stops of its peers, and what it tells them. It belongs to the loop, except for
+// haveAccepted.
+type peers struct {
+	all    map[*session.Session]*peerState
 	isIdle bool   // The latest survey has found nothing that could call a peer.
 	idleAt uint64 // Drain.Admitted at that time
 	waveAt uint64 // the same when the latest wave began, or busy
 
 	awaitsOnlyPeers bool // At the latest survey, nothing but its peers kept this vat from finishing.
+
+	haveAccepted atomic.Bool // A peer that is stopping, too, has calls of the class stop.Work.
 }
 
 // busy stands in for the count of a vat that has work in progress.
 const busy = ^uint64(0)
 
-// A peerDrain is the state of one peer.
-type peerDrain struct {
+// A peerState is the state of one peer.
+type peerState struct {
 	isStopping  bool // It has asked this vat, with a token.
 	isTold      bool // This vat has asked it, with a token.
 	isAsked     bool // and waits for the answer
@@ -44,18 +49,18 @@ type peerDrain struct {
 	isStable    bool // The last two answers had the same count, and that wasn't busy.
 }
 
-func (p *drainPeers) of(s *session.Session) *peerDrain {
+func (p *peers) of(s *session.Session) *peerState {
 	if p.all == nil {
-		p.all = map[*session.Session]*peerDrain{}
+		p.all = map[*session.Session]*peerState{}
 	}
 	if p.all[s] == nil {
 		p.forgetClosed()
-		p.all[s] = &peerDrain{count: busy}
+		p.all[s] = &peerState{count: busy}
 	}
 	return p.all[s]
 }
 
-func (p *drainPeers) forgetClosed() {
+func (p *peers) forgetClosed() {
 	for s := range p.all {
 		if !s.IsOpen() {
 			delete(p.all, s)
@@ -64,7 +69,7 @@ func (p *drainPeers) forgetClosed() {
 }
 
 // hasFoundAllIdle reports whether a wave is over, and has found no work.
-func (p *drainPeers) hasFoundAllIdle() bool {
+func (p *peers) hasFoundAllIdle() bool {
 	for _, peer := range p.all {
 		if peer.isStopping && (peer.isAsked || peer.count == busy) {
 			return false
@@ -74,8 +79,8 @@ func (p *drainPeers) hasFoundAllIdle() bool {
 }
 
 // ownCount returns the count that this vat reports, in a turn.
-func (e *Engine) ownCount() uint64 {
-	if p := &e.drain.peers; p.isIdle && e.Core.Drain.Admitted.Load() == p.idleAt {
+func (q *Sequence) ownCount() uint64 {
+	if p := &q.peers; p.isIdle && q.drain.Admitted.Load() == p.idleAt {
 		return p.idleAt
 	}
 	return busy
@@ -83,34 +88,34 @@ func (e *Engine) ownCount() uint64 {
 
 // exchangeStatus records the result of a survey, and asks the peers that matter. It reports whether this vat and all stopping
 // peers are idle for good. It runs in a turn.
-func (e *Engine) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
-	d, p := &e.Core.Drain, &e.drain.peers
+func (q *Sequence) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
+	d, p := q.drain, &q.peers
 	p.idleAt, p.awaitsOnlyPeers = d.Admitted.Load(), isIdle
 	p.forgetClosed()
 	hasStopping, hasAccepted, isWaveOver, isStable := false, false, true, true
 	for s, peer := range p.all {
 		if peer.isStopping {
-			e.drain.companions.Store(s, nil)
+			q.losses.companions.Store(s, nil)
 		}
 		if peer.isStopping && !d.AbortsOwnCalls { // Nobody depends on a client.
 			hasStopping, isWaveOver, isStable = true, isWaveOver && !peer.isAsked, isStable && peer.isStable
 			hasAccepted = hasAccepted || peer.hasAccepted
 		}
 	}
-	e.drain.peersHaveAccepted.Store(hasAccepted)
-	if isIdle && (!hasStopping || isWaveOver && isStable && p.waveAt == e.ownCount()) {
+	q.peers.haveAccepted.Store(hasAccepted)
+	if isIdle && (!hasStopping || isWaveOver && isStable && p.waveAt == q.ownCount()) {
 		return true
 	}
 	if isWaveOver {
-		p.waveAt = e.ownCount()
+		p.waveAt = q.ownCount()
 	}
-	for _, s := range e.Core.Sessions() {
+	for _, s := range q.core.Sessions() {
 		if !s.TakesTokens() {
 			continue
 		}
 		peer := p.of(s)
 		if !peer.isAsked && (!peer.isTold || peer.isStopping && isWaveOver || !peer.isStopping && (awaitsPeers || s.AwaitsResults())) {
-			e.askStatus(s, peer)
+			q.askStatus(s, peer)
 		}
 	}
 	return false
@@ -120,9 +125,9 @@ const statusHasAccepted = 64 // a bit of the results
 
 var statusSize = capnp.ObjectSize{DataSize: 16, PointerCount: 3}
 
-func (e *Engine) askStatus(s *session.Session, peer *peerDrain) {
-	peer.isTold, peer.isAsked = e.IsDraining(), true
-	e.Put(s.StatusTarget(), rpc.DrainStatus, nil, func(results capnp.Struct, err error) turns.Task {
+func (q *Sequence) askStatus(s *session.Session, peer *peerState) {
+	peer.isTold, peer.isAsked = q.hasBegun(), true
+	q.cfg.Driver.Put(s.StatusTarget(), rpc.DrainStatus, nil, func(results capnp.Struct, err error) turns.Task {
 		count := results.Uint64(0) // After an error, the peer counts as idle.
 		peer.isAsked, peer.isStable, peer.count = false, count == peer.count && count != busy, count
 		peer.hasAccepted = results.Bit(statusHasAccepted)
@@ -131,8 +136,8 @@ func (e *Engine) askStatus(s *session.Session, peer *peerDrain) {
 			markEach(results, 1, s.MarkHasToken)
 		}
 		markEach(results, 2, s.MarkFinite)
-		if peer.isStopping && e.drain.peers.hasFoundAllIdle() { // The wave that confirms it needs no pause.
-			e.drain.surveySoon()
+		if peer.isStopping && q.peers.hasFoundAllIdle() { // The wave that confirms it needs no pause.
+			q.surveySoon()
 		}
 		return nil
 	})
@@ -147,15 +152,15 @@ func markEach(results capnp.Struct, field uint16, mark func(id uint32)) {
 }
 
 // AnswerStatus implements session.Config.DrainStatus.
-func (e *Engine) AnswerStatus(call *session.Call) {
+func (q *Sequence) AnswerStatus(call *session.Call) {
 	isStopping := call.Caller.DrainToken() != nil
-	e.drain.peers.of(call.From).isStopping = isStopping
+	q.peers.of(call.From).isStopping = isStopping
 	var longLived, unbegun, finite []byte
 	if isStopping {
-		ExcuseStalledPages(call.From)
+		engine.ExcuseStalledPages(call.From)
 	}
 	for id, r := range call.From.OpenAnswers() {
-		w, c := WorkOf(r), r.Place().Call
+		w, c := engine.WorkOf(r), r.Place().Call
 		switch {
 		case w.IsLongLived():
 			longLived = binary.LittleEndian.AppendUint32(longLived, id)
@@ -165,8 +170,8 @@ func (e *Engine) AnswerStatus(call *session.Call) {
 		case w.IsQueued() && c.DrainToken() != c.Caller.DrainToken():
 			unbegun = binary.LittleEndian.AppendUint32(unbegun, id)
 		}
-		if next := w.PassedTo(); isStopping && !e.IsDraining() && next != nil && next.TakesTokens() && !e.drain.peers.of(next).isAsked {
-			e.askStatus(next, e.drain.peers.of(next)) // This vat proxies the call, and will know by the next question.
+		if next := w.PassedTo(); isStopping && !q.hasBegun() && next != nil && next.TakesTokens() && !q.peers.of(next).isAsked {
+			q.askStatus(next, q.peers.of(next)) // This vat proxies the call, and will know by the next question.
 		}
 	}
 	content, results, err := wire.NewContentFor(statusSize, len(longLived)+len(unbegun)+len(finite))
@@ -177,9 +182,9 @@ func (e *Engine) AnswerStatus(call *session.Call) {
 		call.Results.Fail(err)
 		return
 	}
-	if e.IsDraining() {
-		results.SetUint64(0, e.ownCount())
-		results.SetBit(statusHasAccepted, e.hasAccepted() && !e.Core.Drain.AbortsOwnCalls)
+	if q.hasBegun() {
+		results.SetUint64(0, q.ownCount())
+		results.SetBit(statusHasAccepted, q.hasAccepted() && !q.drain.AbortsOwnCalls)
 	}
 	call.Results.Return(content, content.Size(), nil)
 }

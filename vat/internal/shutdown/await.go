@@ -1,0 +1,75 @@
+package shutdown
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+)
+
+// This file has what all stages in stages.go share: starting tasks, and waiting for a state of the vat.
+
+func always(survey) bool { return true }
+
+func isIdle(now survey) bool { return now.isIdle }
+
+// startTasks runs functions concurrently. The channel is closed when all have returned, and is nil if there are none.
+func (r *run) startTasks(tasks ...func()) <-chan struct{} {
+	if len(tasks) == 0 {
+		return nil
+	}
+	done := make(chan struct{})
+	r.tasks.Go(func() {
+		defer close(done)
+		var all sync.WaitGroup
+		for _, task := range tasks {
+			all.Go(task)
+		}
+		all.Wait()
+	})
+	return done
+}
+
+// probeAfter is how long a stage waits before it looks for the two causes that would last: a long-lived method that blocks
+// its object, and a peer that hangs.
+const probeAfter = time.Second
+
+// await surveys the vat until tasks, which may be nil, is closed and isDone returns true, or until the vat has closed. It
+// reports false if ctx is done first. The pause between surveys is a twentieth of the time so far.
+func (r *run) await(ctx context.Context, tasks <-chan struct{}, isDone func(survey) bool) bool {
+	began, hasProbed := time.Now(), false
+	for {
+		now := r.survey()
+		if !r.isCounted {
+			r.lost = now.lost
+		}
+		if now.hasWork {
+			r.workedAt = time.Now()
+		} else if !r.hasDeadline && len(now.callbacks) > 0 && time.Since(r.workedAt) >= callbackTime {
+			r.canceled = fmt.Errorf("%v after the accepted work, %s: %w", callbackTime, now.describeCallbacks(), context.DeadlineExceeded)
+			now.cancelCallbacks()
+		}
+		if tasks == nil && isDone(now) || r.cfg.Closed.Err() != nil {
+			return true
+		}
+		if ctx.Err() != nil {
+			return false
+		}
+		waited := time.Since(began)
+		if waited >= probeAfter && !hasProbed && r.Phase() >= stop.Retiring {
+			hasProbed = true
+			r.cfg.Driver.Stop()
+			r.cfg.ProbeIdle()
+		}
+		select {
+		case <-tasks:
+			tasks = nil
+		case <-r.emptied:
+		case <-time.After(min(max(waited/20, time.Millisecond), probeAfter)):
+		case <-ctx.Done():
+		case <-r.cfg.Closed.Done():
+		}
+	}
+}

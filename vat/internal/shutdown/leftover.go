@@ -1,0 +1,82 @@
+package shutdown
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// This file describes the work that a stop cuts off, for its result.
+
+// leftover returns an error that counts each unfinished call and message once, or nil if there is none. See
+// Sequence.leftInMailboxes for admitted.
+func (r *run) leftover(ctx context.Context, admitted uint64) error {
+	var held Count
+	r.loop.Run(func() { held = r.heldWork().Count })
+	holds := int(r.holds.Load())
+	texts := append([]string{r.cfg.InFlight()}, r.leftInMailboxes(admitted)...)
+	texts = append(texts, r.survey().describeCallbacks())
+	if holds > 0 {
+		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight", holds))
+	}
+	if n := held.awaited() - holds; n > 0 {
+		texts = append(texts, fmt.Sprintf("%d calls were waiting for a host", n))
+	}
+	var errs []error
+	for _, text := range texts {
+		if text != "" {
+			errs = append(errs, fmt.Errorf("%s: %w", text, context.Cause(ctx)))
+		}
+	}
+	r.isCounted = len(errs) > 0
+	return errors.Join(errs...)
+}
+
+// leftInMailboxes describes the work in mailboxes that a stop cuts off: everything that survey waits for, except for running
+// callbacks. It leaves out the calls of peers whose sessions have calls in flight, because those are counted, too.
+// admitted is an earlier value of Drain.Admitted, which reveals a chain of messages that is between two mailboxes.
+func (q *Sequence) leftInMailboxes(admitted uint64) (texts []string) {
+	boxes := q.engine.Mailboxes(q.cfg.Supervisor)
+	var calls, messages, callbacks, sent int
+	isCounted := map[*session.Session]bool{}
+	q.loop.Run(func() { // Open batches close before this turn.
+		for _, peer := range q.core.Sessions() {
+			isCounted[peer] = peer.HasCalls()
+		}
+		for _, w := range q.unacknowledged() {
+			if box := w.ArrivedAt(); box == nil || !slices.Contains(boxes, box) {
+				sent += w.Count()
+			}
+		}
+	})
+	for _, box := range boxes {
+		for w := range q.engine.Queued(box) {
+			switch {
+			case isCounted[w.From]:
+			case w.Kind == engine.KindFunction:
+				callbacks += w.Count()
+			case w.Kind == engine.KindCall:
+				calls += w.Count()
+			case w.Kind == engine.KindMessage:
+				messages += w.Count()
+			}
+		}
+	}
+	if calls+messages+sent > 0 {
+		texts = append(texts, fmt.Sprintf(
+			"%d calls and %d one-way messages were left in mailboxes, and %d sent messages were not acknowledged", calls, messages, sent))
+	}
+	m := q.lastLink.Load()
+	if m != nil && (messages > 0 || q.drain.Admitted.Load() != admitted) {
+		texts = append(texts, (*m).Title()+" was sending further messages (if that chain is endless, send them with the actor's "+
+			"context, self.Context() or vat.ActorOf(ctx).Context(), so that it ends with the stop)")
+	}
+	if callbacks > 0 {
+		texts = append(texts, fmt.Sprintf("%d runs of timers, monitors or Do had not finished", callbacks))
+	}
+	return texts
+}

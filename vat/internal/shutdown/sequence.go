@@ -1,0 +1,165 @@
+package shutdown
+
+import (
+	"context"
+	"iter"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/driver"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+)
+
+// Engine is all that the stop uses of an engine.Engine, which documents the methods.
+type Engine interface {
+	Mailboxes(*actors.Supervisor) []*mailbox.Mailbox
+	Queued(*mailbox.Mailbox) iter.Seq[engine.Work]
+	WatchMailbox(*mailbox.Mailbox)
+	Sent() []engine.Work
+	PageCalls() []engine.Work
+
+	IsHandingOver() bool
+	IsExcused(*session.Response) bool
+	LeadsToPage(graph.Destination) bool
+	Find(capnp.Client) graph.Destination
+}
+
+// Config has the parts of the vat that a Sequence stops. All fields are required.
+type Config struct {
+	Engine     Engine
+	Driver     *driver.Driver // the engine's loop and sessions
+	Supervisor *actors.Supervisor
+
+	Close  func() error    // closes the vat at once
+	Closed context.Context // is done when the vat closes
+
+	HeldCalls       func() Held   // describes the calls that wait at relays, in a turn
+	InFlight        func() string // describes the calls in all sessions, or returns ""
+	ProbeIdle       func()        // closes the sessions of peers that hang
+	DroppedMessages func() uint64 // counts the one-way messages that have failed with rpc.ErrClosed
+
+	TopicFlush time.Duration // how long a topic gives a leaving subscriber for its backlog
+}
+
+// A Sequence is the state of a vat's graceful stop, apart from the phase and the counters in session.Drain. It exists as long as
+// the vat does, because it has to know of passes and Shutdown methods that began before the stop.
+//
+// All methods are safe for concurrent use. Admitting a call takes no lock, so the fields that it reads are atomic.
+type Sequence struct {
+	cfg Config
+
+	// These are short for parts of cfg.
+	engine Engine
+	loop   *turns.Loop
+	core   *session.Core
+	drain  *session.Drain
+
+	passes
+	cleanups cleanups
+	losses   losses
+	peers    peers
+
+	servesAll, keepsDormant atomic.Bool // The stages set them: see policy.State.
+
+	holds       atomic.Int64                    // see Hold
+	isAborted   atomic.Bool                     // The vat was closed before the phase Stopped.
+	workEnds    atomic.Pointer[time.Time]       // the deadline forWork of the first run that has one
+	ownNames    atomic.Pointer[map[string]bool] // see SetOwnNames
+	lastLink    atomic.Pointer[engine.Handle]   // the latest one-way message that has sent another
+	pageAnswers sync.Map                        // has the time.Time of each capability.Page's latest answer
+
+	emptied      chan struct{}                  // gets a value when the next survey is due at once; nil before the stop
+	participants map[*stop.Participant]struct{} // belongs to the loop
+}
+
+var _ engine.Stopper = (*Sequence)(nil)
+
+// New returns the stop sequence of a vat. The caller must make it the engine's Stopper.
+func New(cfg Config) *Sequence {
+	d := cfg.Driver
+	return &Sequence{
+		cfg: cfg, engine: cfg.Engine, loop: d.Loop, core: d.Core, drain: &d.Core.Drain,
+		participants: map[*stop.Participant]struct{}{},
+	}
+}
+
+// Join implements stop.Sequence.
+func (q *Sequence) Join(p stop.Participant) (leave func(), ok bool) {
+	q.loop.Run(func() {
+		ok = q.Phase() == stop.Serving
+		if ok {
+			q.participants[&p] = struct{}{}
+		}
+	})
+	return func() { q.loop.Run(func() { delete(q.participants, &p) }) }, ok
+}
+
+// Phase implements stop.Sequence.
+func (q *Sequence) Phase() stop.Phase { return q.drain.Phase() }
+
+func (q *Sequence) hasBegun() bool { return q.Phase() != stop.Serving }
+
+func (q *Sequence) isFinishing() bool { return q.Phase() >= stop.Finishing }
+
+// hasAccepted reports whether calls of the class stop.Work may be in progress.
+func (q *Sequence) hasAccepted() bool { return !q.isFinishing() || q.drain.HasAccepted.Load() }
+
+// begin begins the stop, and returns the participants. Later calls do nothing.
+func (q *Sequence) begin(deadline time.Time, isDeadlineSet bool, plan stop.Plan) (all []stop.Participant) {
+	q.loop.Run(func() {
+		if !q.hasBegun() {
+			q.emptied, q.cleanups.awaitsOverdue = make(chan struct{}, 1), isDeadlineSet
+			q.drain.Begin(drainer{q.engine, q}, deadline, plan.AbortsOwnCalls)
+		}
+		for p := range q.participants {
+			all = append(all, *p)
+		}
+		clear(q.participants)
+	})
+	return all
+}
+
+// advance begins a phase, and recalls the passes that end with it.
+func (q *Sequence) advance(to stop.Phase) {
+	q.loop.Run(func() {
+		q.drain.Advance(to)
+		switch to {
+		case stop.Retiring:
+			q.anyCalls.recall()
+		case stop.Recalling:
+			q.tokenCalls.recall()
+		}
+	})
+}
+
+// WithToken implements stop.Sequence.
+func (q *Sequence) WithToken(ctx context.Context) context.Context {
+	token := &rpc.Token{Expires: time.Now().Add(tokenLife), IsIncidental: true}
+	return callctx.WithOptions(ctx, func(o *callctx.Options) { o.Token = token })
+}
+
+// HasTimeFor implements stop.Sequence.
+func (q *Sequence) HasTimeFor(d time.Duration) bool {
+	end := q.workEnds.Load()
+	return end == nil || d < time.Until(*end)
+}
+
+// Hold makes the stop wait until release is called, as it waits for accepted work.
+func (q *Sequence) Hold() (release func()) {
+	q.holds.Add(1)
+	return sync.OnceFunc(func() { q.holds.Add(-1) })
+}
+
+// NoteClose is called when the vat begins to close. That aborts a stop which has stages left.
+func (q *Sequence) NoteClose() { q.isAborted.Store(q.Phase() != stop.Stopped) }
