@@ -159,7 +159,7 @@ func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 	if c.vat, err = vat.New(ofVat); err != nil {
 		return nil, errors.Join(err, network.Close(), c.calls.Close())
 	}
-	c.key = cfg.lockKey()
+	c.key, parts.Of(c.vat).IsMember = cfg.lockKey(), cfg.Data != ""
 	err = untilOne(ctx, len(c.nodes), c.try)
 	if err != nil && cfg.Data != "" {
 		return nil, errors.Join(fmt.Errorf("vatwork: %w", err), c.tearDown())

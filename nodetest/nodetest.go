@@ -210,9 +210,10 @@ func (c *Cluster) runHeldHooks() {
 	}
 }
 
-// Advance moves the clock forward for durable objects and saved references on all nodes. At each saved.Reminder, it
+// Advance moves the clock forward for durable objects on all nodes. At each saved.Reminder, it
 // pauses and waits for the method, so a daily report runs seven times in a week. Objects read the clock with saved.Now.
 // Advance also waits for messages from saved.Send, and for their retries that come due, so Advance(0) settles a workflow.
+// It expires grants, but not saved references or narrowed ones, which follow time.Now.
 //
 // In a simulation, time.Sleep moves all clocks. Advance is faster for days and weeks, because it skips their gossip.
 func (c *Cluster) Advance(d time.Duration) {

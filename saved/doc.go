@@ -24,7 +24,15 @@
 // method's context tells it the object's [Key] and [Node], the time ([Now]), and since when a message or reminder is [Due].
 // See docs/durable-objects.md.
 //
-// [SaveLink] returns a revocable URI for a durable object, which programs outside the cluster can [Dial].
+// # Sharing
+//
+// A grant is a revocable right to a durable object, which is stored with the object's write. [Grant] returns its link, a URI that
+// any program can [Dial]:
+//
+//	link, grant := saved.Grant(ctx, "bob", saved.Only(chat.RoomMethods, "read"), saved.Expires(end))
+//	return link, saved.StartWrite(ctx, grant)
+//
+// [RevokeGrant] ends it, and [Grants] lists an object's grants. See docs/sharing.md.
 //
 // # Messages
 //
@@ -50,10 +58,11 @@
 //
 // # Saved references
 //
-// A saved reference is a persistent capability: a URI that you can put in a database, an email or a configuration file.
+// A saved reference is a persistent capability: a URI that you can put in a database, an email or a configuration file. Unlike a
+// grant, it is kept in a separate store from [Open], and depends on that store's node.
 //
-// Besides links to durable objects, a store from [Open] can keep objects of its own, which have no key and last as long as
-// their URIs. Only those need [KindOf] and [SetRecipe]. [PlainKind.Save] stores a recipe, from which the host builds the
+// Besides links to durable objects ([SaveLink]), that store can keep objects of its own, which have no key and last as
+// long as their URIs. Only those need [KindOf] and [SetRecipe]. [PlainKind.Save] stores a recipe, from which the host builds the
 // object when it is called:
 //
 //	rooms := saved.KindOf("room", chat.RoomMethods, openRoom)

@@ -15,18 +15,20 @@ import (
 // moves, until it expires or [RevokeLink] revokes it. Holders use [Dial] or [Live], and their calls go through the store's node.
 //
 // Any cluster member can call SaveLink, but some node must have a store; see [Open]. If there are several stores, any of
-// them may hold the reference.
+// them may hold the reference. Prefer [Grant], which needs no store, unless the object's code can't take part.
 func SaveLink(ctx context.Context, at vatwork.Finder, kind, key string, all ...Term) (uri string, err error) {
 	return references.SaveLink(withoutKey(ctx), at, kind, key, termsOf(all))
 }
 
 // RevokeLink is like [Store.Revoke], for any cluster member. uri must refer to a durable object. It waits up to five seconds
 // for a node that has the store, and then fails as disconnected. To outlast a failover, call it in [vat.Retry].
+//
+// It also takes the link of a grant, or one derived from that, and asks the object's node.
 func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 	return references.RevokeLink(withoutKey(ctx), at, uri)
 }
 
-// Erase deletes everything stored for a durable object: its saved references, state, entries, reminders, events and
+// Erase deletes everything stored for a durable object: its grants, saved references, state, entries, reminders, events and
 // idempotency records. Its running methods fail as disconnected, and consumers silently skip its events. The next call
 // on the key gets a new object. After an error, call Erase again.
 //

@@ -86,8 +86,15 @@ func TestMechanismsMatter(t *testing.T) {
 			File: "marks.go", Line: "return indexapi.Stride(mark.Stride).Connects(", Broken: "return true || indexapi.Stride(mark.Stride).Connects(",
 			Test: "^TestChaos$", Flags: seeds, Symptom: `\S+ has \d+ rows for the tags .*`,
 		}},
+		{"revocation", "../tests/cluster", mutant.Plant{
+			File: "../../saved/internal/grants/change.go", Line: "} else if c.revokes(a) {", Broken: "} else if c.revokes(a) && a.relay == nil {",
+			Test: "^TestHostsServeKeys$", Flags: []string{"-faults=4"}, Symptom: `a method began \S+ after the link \S+/grant\S+ was revoked`,
+		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if tt.folder == "../tests/cluster" {
+				t.Setenv("LONG_TESTS", "1")
+			}
 			t.Chdir(tt.folder)
 			if mutant.Check(t, tt.File, tt.Line); *breakRules {
 				tt.Try(t)

@@ -19,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -30,7 +31,7 @@ type venue struct {
 	*testing.T
 	sim   *nodetest.Simulation
 	door  *vatwork.Node
-	links *Store
+	links walletapi.Issuer
 	say   func(ctx context.Context, b *booth, text string) (uint32, error)
 
 	mu   sync.Mutex
@@ -68,19 +69,31 @@ func atVenue(t *testing.T, o ServeOptions, f func(*venue), set ...func(*vatwork.
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		v := &venue{T: t, sim: sim, runs: map[string]int{}}
 		sim.Deploy("host", func(ctx context.Context, node *vatwork.Node) error {
-			kind := KindOf("booth", chat.RoomMethods, func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &booth{Recipe: r, v: v}, nil })
+			kind := KindOf("booth", walletapi.Scripted(chat.RoomMethods), func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &booth{Recipe: r, v: v}, nil })
 			IndexOf(kind, "title", 1, func(r chat.Recipe) []IndexKey { return []IndexKey{{r.Title}} })
 			o.Shared = sim.Database(node)
 			_, err := Serve(ctx, node, o, kind)
 			return err
 		}, set...)
 		v.door = sim.Start("door")
-		var err error
-		if v.links, err = Open(t.Context(), v.door, Options{}); err != nil {
+		store, err := Open(t.Context(), v.door, Options{})
+		if err != nil {
 			t.Fatal(err)
 		}
-		defer v.links.Close()
+		defer store.Close()
+		v.links = store
 		f(v)
+	})
+}
+
+// atBothVenues is like atVenue, once with the links of the store, and once with grants.
+func atBothVenues(t *testing.T, o ServeOptions, f func(*venue)) {
+	t.Run("store", func(t *testing.T) { atVenue(t, o, f) })
+	t.Run("grant", func(t *testing.T) {
+		atVenue(t, o, func(v *venue) {
+			v.links = &walletapi.Granter{T: v.T, At: v.door}
+			f(v)
+		})
 	})
 }
 
@@ -163,7 +176,7 @@ func TestOutsidersKeyKeepsWrites(t *testing.T) {
 			return err
 		}},
 	}
-	atVenue(t, ServeOptions{}, func(v *venue) {
+	atBothVenues(t, ServeOptions{}, func(v *venue) {
 		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
 			if err := b.count(ctx); err != nil {
 				return 0, err
@@ -199,7 +212,7 @@ func TestOutsidersKeyKeepsWrites(t *testing.T) {
 
 // TestWhoIsAnOutsider sends a call that writes and then fails by each way in. Only a member's key drops the write.
 func TestWhoIsAnOutsider(t *testing.T) {
-	atVenue(t, ServeOptions{}, func(v *venue) {
+	atBothVenues(t, ServeOptions{}, func(v *venue) {
 		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
 			if text != "" {
 				return boothAt(Node(ctx), text).Say(vat.Tail(ctx), "")
@@ -238,7 +251,7 @@ func TestWhoIsAnOutsider(t *testing.T) {
 
 // TestOutsidersKeyDelaysNobody lets a guest's method write, call Go and wait. Other callers don't wait with it.
 func TestOutsidersKeyDelaysNobody(t *testing.T) {
-	atVenue(t, ServeOptions{}, func(v *venue) {
+	atBothVenues(t, ServeOptions{}, func(v *venue) {
 		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
 			err := b.count(ctx)
 			said := b.Said

@@ -4,11 +4,12 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/node/guests"
+	"github.com/vatwork/vatwork/saved/internal/references"
 )
 
 func init() { guests.Saved = forGuests{} }
 
-// forGuests lets vatwork.Config.TwoParty name durable objects and saved references.
+// forGuests lets vatwork.Config.TwoParty name durable objects and saved references, and any node admit the holders of grants.
 type forGuests struct{}
 
 func (forGuests) CheckURI(uri string) error { return CheckURI(uri) }
@@ -19,3 +20,5 @@ func (forGuests) Live(n guests.Node, uri string) capnp.Client { return Live[capn
 func (forGuests) At(n guests.Node, kind, key string) capnp.Client {
 	return At[capnp.Client](n, kind, key)
 }
+
+func (forGuests) Grants(n guests.Node) guests.Store { return references.Front(n) }

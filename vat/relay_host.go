@@ -225,6 +225,9 @@ func (x *Relay) newMembrane() *session.Membrane {
 		})
 		m.Unused = func() { stop() }
 	}
+	if g, ok := ctx.(*capability.Grant); ok {
+		x.guardGrant(m, g)
+	}
 	return m
 }
 

@@ -37,6 +37,10 @@ func setUpKeys(ctx context.Context, s *benchRun) {
 	s.addOwn("a call on a published object", "tcp", func(ctx context.Context) error { return callRoom(ctx, published) }, 1, 64)
 	s.addOwn(callByKey, "tcp", func(ctx context.Context) error { return callRoom(ctx, held) }, 1, 64)
 	s.addOwn("the same, with At for each call", "tcp", func(ctx context.Context) error { return callRoom(ctx, room(client, "held")) }, 1, 64)
+	link, _, err := held.Read(ctx)
+	check(err)
+	granted := saved.Live[chat.Room](client, link)
+	s.addOwn("a call through a grant", "tcp", func(ctx context.Context) error { return callRoom(ctx, granted) }, 1, 64)
 	var next atomic.Int64 // Objects beyond Config.Many are new ones, which take as long.
 	s.addOwn(firstCall, "tcp", func(ctx context.Context) error { return callRoom(ctx, room(client, roomKey(next.Add(1)))) }, 1)
 	s.addWrites(ctx, client, database.Address())
@@ -78,7 +82,11 @@ func (x keyedRoom) Say(ctx context.Context, title string) (uint32, error) {
 	return x.node, saved.SetRecipe(ctx, chat.Recipe{Title: title})
 }
 
-func (keyedRoom) Read(context.Context) (string, []string, error) { return "", nil, nil }
+// Read returns the link of a new grant.
+func (keyedRoom) Read(ctx context.Context) (string, []string, error) {
+	link, grant := saved.Grant(ctx, "holder", saved.Only(chat.RoomMethods, "say"), saved.Expires(saved.Now(ctx).Add(24*time.Hour)))
+	return link, nil, saved.StartWrite(ctx, grant)
+}
 
 func callRoom(ctx context.Context, room chat.Room) error { _, err := room.Say(ctx, ""); return err }
 

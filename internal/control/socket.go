@@ -15,6 +15,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/node/datadir"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
@@ -167,6 +168,7 @@ func dialOnce(ctx context.Context, folder string) (*Connection, error) {
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
+	parts.Of(v).IsMember = true
 	node, err := v.AttachTwoParty(conn)
 	if err != nil {
 		return nil, errors.Join(err, v.Close())

@@ -74,6 +74,7 @@ func Import(ctx context.Context, to database.Archive, file io.ReaderAt, o Option
 	}
 	err := x.inOrder(ctx,
 		func() error { return x.scan(ctx) },
+		func() error { return x.renamer.checkGrants(ctx, x.file) },
 		func() error { return x.checkSlots(ctx) },
 		func() error { return x.checkReferences(ctx) },
 		setMarks(func() []byte { return x.mark }),

@@ -5,8 +5,10 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -50,6 +52,23 @@ func (n *renamer) checkMessage(r database.Row) error {
 	}
 	return fmt.Errorf(`the export has an undelivered message from %.100q to %.100q, so neither kind can be renamed: `+
 		`let the nodes deliver all messages, or drop them (see "vatnode saved messages"), and export again`, feedOf(r)+"/"+m.Sender, m.Kind+"/"+m.Key)
+}
+
+// checkGrants returns an error if an object of a renamed kind has a grant. Its link names the kind, so it would stop working.
+func (n *renamer) checkGrants(ctx context.Context, file io.ReaderAt) error {
+	if len(n.names) == 0 {
+		return nil
+	}
+	return walk(ctx, file, func(it item) error {
+		if n.names[it.kind] == "" || it.idOffset != idDirect || it.Key[:1] != ownPrefix {
+			return nil
+		}
+		if row, isGrant := indexapi.ParseGrantEntry(it.Key[idDirect+idBytes:]); !isGrant || row != row.Root() {
+			return nil
+		}
+		return fmt.Errorf(`the object %.100q has a grant, whose link names the kind, so the kind can't be renamed: `+
+			`revoke all of its grants (see "vatnode saved list KIND/KEY"), and export again`, it.kind+"/"+it.key)
+	})
 }
 
 // replaceID changes the keys of other entries in a value. Ids have a fixed size, so a message stays valid.

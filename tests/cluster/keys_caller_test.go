@@ -44,7 +44,8 @@ type move struct {
 type keyWork struct {
 	Ledgers   int // each has a caller
 	Witnesses int
-	Odd       int // 0 or 1: the callers set reminders for even or for odd ledgers, which have only one at a time
+	Odd       int  // 0 or 1: the callers set reminders for even or for odd ledgers, which have only one at a time
+	HasGrants bool // All servers know grants.
 }
 
 // A keyCaller calls one ledger.
@@ -75,7 +76,13 @@ func (p *party) callKeys(w keyWork) (err error) {
 		return err
 	}
 	stop := p.stop
-	p.callers.Go(func() { p.keepRevoking(links, stop) })
+	p.callers.Go(func() {
+		p.keepRevoking(stop, "link", func(name string) error { return p.revokeLinkInUse(links, name) })
+	})
+	for i := 0; w.HasGrants && i < 2; i++ {
+		g := &granter{party: p}
+		p.callers.Go(func() { p.keepRevoking(stop, fmt.Sprint("grant", i), g.revokeInUse) })
+	}
 	p.recorder, err = newRecorder(p.Folder)
 	for i := range w.Witnesses {
 		p.callers.Go(p.newWitness(i).run)

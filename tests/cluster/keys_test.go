@@ -39,8 +39,8 @@ const (
 
 // TestHostsServeKeys calls objects by key while random faults hit their nodes, the network and the database server. No line and no reminder that was
 // acknowledged may be lost, no call may run twice, no server may write after the next one has begun, each history has to be linearizable, followers have
-// to get each event once and in order, no method may begin after its link was revoked, and each object has to answer in the end. Each message has to
-// take effect once and in order, and each index query has to see all acknowledged writes.
+// to get each event once and in order, no method may begin after its link or grant was revoked, no valid grant may seem gone, and each object has to
+// answer in the end. Each message has to take effect once and in order, and each index query has to see all acknowledged writes.
 func TestHostsServeKeys(t *testing.T) {
 	c := newCampaign(t, 0)
 	ofServers, ofAll := slices.Concat(processFaults, databaseFaults, writeFaults, []fault{{"rollback", rollback}}), commonFaults
@@ -80,7 +80,7 @@ func (c *campaign) run(count int, ofServers, ofAll []fault) {
 
 func (c *campaign) startCalls() {
 	for i, n := range c.callers {
-		_, err := n.ask(order{Keys: &keyWork{Ledgers: ledgers, Witnesses: witnesses, Odd: i}})
+		_, err := n.ask(order{Keys: &keyWork{Ledgers: ledgers, Witnesses: witnesses, Odd: i, HasGrants: !c.hasOldNodes}})
 		c.must(err)
 	}
 	c.began = time.Now()
@@ -162,7 +162,8 @@ type campaign struct {
 	began    time.Time
 	slept    time.Duration // by all machines so far
 
-	violations atomic.Int64
+	hasOldNodes bool
+	violations  atomic.Int64
 
 	mu     sync.Mutex // guards the fields below
 	counts map[string]int

@@ -28,6 +28,7 @@ var (
 	balanced      = referenceKind.add("balanced")
 	savedAt       = referenceKind.add("at")
 	savedURI      = referenceKind.add("uri")
+	granted       = referenceKind.add("grant")
 	narrowed      = referenceKind.add("narrowed")
 	pipelined     = referenceKind.add("pipelined")
 	handedOff     = referenceKind.add("handed-off")
@@ -96,7 +97,7 @@ var (
 	subscriber    = byCalls | byMessages
 	inDatabase    = shared | durableChild
 	byName        = find | balanced
-	reconnecting  = byName | savedAt | savedURI
+	reconnecting  = byName | savedAt | savedURI | granted
 	oneWay        = message | tell
 	awaited       = call | tailCall | ask
 	shutdown      = actorShutdown | objectShutdown
@@ -116,7 +117,7 @@ var rules = []rule{
 	exclude("Ask and Tell reach only private actors", ask|tell, receiverKind.except(private)),
 	exclude("a private actor's handle is not a reference", private, referenceKind.except(plain)|fresh),
 	exclude("a private actor's handle can't leave its vat", private, remote|client),
-	exclude("keys and their URIs name durable objects", savedAt|savedURI, receiverKind.except(file|shared)),
+	exclude("keys and their URIs name durable objects", savedAt|savedURI|granted, receiverKind.except(file|shared)),
 	exclude("only members may call saved.At", savedAt, client),
 	exclude("a durable object's child ends with each activation, so it can't keep a name", durableChild, byName),
 	exclude("a subscription is with one member of a group", subscriber, balanced),

@@ -78,7 +78,7 @@ func (s *sender) connect(ctx context.Context, name string) (api.Receiver, error)
 		return vatwork.FindBalanced[api.Receiver](s.from, name), nil
 	case s.cell.has(savedAt):
 		return saved.At[api.Receiver](s.from, "receiver", s.key(name)), nil
-	case s.cell.has(savedURI):
+	case s.cell.has(savedURI | granted):
 		return saved.Live[api.Receiver](s.from, s.uris[name]), nil
 	case s.cell.has(pipelined | handedOff):
 		return s.front.Get(ctx, name), nil

@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
@@ -296,6 +297,8 @@ func (w *world) offer(r *run) (err error) {
 		err = w.publishReceivers(ctx, r.node, r.receivers)
 	case w.cell.has(savedURI) && isHost:
 		err = w.openStore(ctx, r.node)
+	case w.cell.has(granted) && isHost:
+		err = w.issueLinks(ctx, &walletapi.Granter{T: w.t, At: r.node})
 	case w.cell.has(plain) && isHost:
 		for name, x := range r.receivers {
 			err = errors.Join(err, vatwork.Publish(ctx, r.node, "host-"+name, x))
@@ -317,9 +320,13 @@ func (w *world) openStore(ctx context.Context, node *vatwork.Node) error {
 		return err
 	}
 	context.AfterFunc(ctx, func() { _ = store.Close() })
+	return w.issueLinks(ctx, store)
+}
+
+func (w *world) issueLinks(ctx context.Context, issuer walletapi.Issuer) (err error) {
 	for _, name := range []string{target, neighbor} {
 		if w.uris[name] == "" && err == nil {
-			w.uris[name], err = store.SaveKey(ctx, "receiver", w.key(name))
+			w.uris[name], err = issuer.SaveKey(ctx, "receiver", w.key(name))
 		}
 	}
 	return err

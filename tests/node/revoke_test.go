@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
@@ -20,12 +21,12 @@ func TestRevokeEndsSubscription(t *testing.T) {
 	for _, isOneWay := range []bool{false, true} {
 		for _, storeNode := range []string{"host", "other"} {
 			t.Run(fmt.Sprintf("one-way=%v/store=%s", isOneWay, storeNode), func(t *testing.T) {
-				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+				simulateLinks(t, func(t *testing.T, sim *nodetest.Simulation, open openIssuer) {
 					ctx, hall := t.Context(), &room{isOneWay: isOneWay}
 					host := sim.Start("host")
 					sim.Start("other")
 					noError(t, serveRooms(ctx, host, "room", saved.ServeOptions{}, func() *room { return hall }))
-					store := openLinks(t, sim.Node(storeNode))
+					store := open(sim.Node(storeNode))
 					for range 8 {
 						uri, err := store.SaveKey(ctx, "room", "hall")
 						noError(t, err)
@@ -33,6 +34,9 @@ func TestRevokeEndsSubscription(t *testing.T) {
 						go guest.Subscribe(ctx, api.NewReceiver(heard))
 						time.Sleep(time.Second)
 						hall.news.Publish(1)
+						if _, isGrant := store.(*walletapi.Granter); isGrant { // Its callbacks end, so a value on its way may be dropped.
+							time.Sleep(time.Second)
+						}
 						noError(t, store.Revoke(ctx, uri))
 						hall.news.Publish(2)
 						time.Sleep(2 * time.Second)
@@ -48,11 +52,11 @@ func TestRevokeEndsSubscription(t *testing.T) {
 
 // TestRevokeBeforeSubscribe revokes a link while its method has yet to subscribe, so a kept value is newer than the revocation.
 func TestRevokeBeforeSubscribe(t *testing.T) {
-	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+	simulateLinks(t, func(t *testing.T, sim *nodetest.Simulation, open openIssuer) {
 		ctx, node := t.Context(), sim.Start("host")
 		hall := &room{onSubscribe: func() { time.Sleep(2 * time.Second) }, news: vat.Topic[uint32]{Keep: 1}}
 		noError(t, serveRooms(ctx, node, "room", saved.ServeOptions{}, func() *room { return hall }))
-		store := openLinks(t, node)
+		store := open(node)
 		uri, err := store.SaveKey(ctx, "room", "hall")
 		noError(t, err)
 		holder, heard := saved.Live[api.Receiver](sim.Start("app"), uri), new(hearer)

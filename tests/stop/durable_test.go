@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -42,7 +43,7 @@ func (s stopTest) serveJobs(n *vatwork.Node, isShared bool, like job) {
 	if isShared {
 		o.Shared = s.Database(n)
 	}
-	kind := saved.KindOf("job", jobapi.JobMethods, func(_ context.Context, status jobapi.Status) (jobapi.JobServer, error) {
+	kind := saved.KindOf("job", walletapi.Scripted(jobapi.JobMethods), func(_ context.Context, status jobapi.Status) (jobapi.JobServer, error) {
 		return &job{status, like.work, like.wake}, nil
 	})
 	if _, err := saved.Serve(s.Context(), n, o, kind); err != nil {

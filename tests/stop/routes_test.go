@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -127,6 +128,13 @@ var savedRoutes = map[string]route{
 		uri, err := saved.SaveLink(s.Context(), two, "job", "key")
 		s.must(err)
 		x := saved.Live[jobapi.Job](two, uri)
+		return func(ctx context.Context) error { return x.Start(ctx, 0, 0) }
+	},
+	"grant": func(s stopTest, one, two *vatwork.Node) call {
+		s.serveJobs(one, true, job{})
+		link, err := (&walletapi.Granter{T: s.T, At: one}).SaveKey(s.Context(), "job", "key")
+		s.must(err)
+		x := saved.Live[jobapi.Job](two, link)
 		return func(ctx context.Context) error { return x.Start(ctx, 0, 0) }
 	},
 	"saved.Lookup": func(s stopTest, one, two *vatwork.Node) call {

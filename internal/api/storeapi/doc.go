@@ -2,4 +2,4 @@
 // code that capnpc-go has generated from saved.capnp is in saved/savedapi, for other programs.
 package storeapi
 
-//go:generate go run ../../../cmd/vatgen -o $PWD ../../../saved/savedapi/saved.capnp keys.capnp index.capnp origin.capnp archive.capnp
+//go:generate go run ../../../cmd/vatgen -o $PWD ../../../saved/savedapi/saved.capnp keys.capnp index.capnp origin.capnp grants.capnp archive.capnp

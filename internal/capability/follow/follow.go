@@ -82,9 +82,17 @@ func countBegun(ctx context.Context, object capnp.Client) (uint32, error) {
 // Reaches reports whether a call with ctx reaches an object, however busy that is. It releases the client.
 func Reaches(ctx context.Context, object capnp.Client) bool {
 	defer object.Release()
-	_, err := countBegun(ctx, object)
-	return err == nil
+	return Probe(ctx, object) == nil
 }
+
+// Probe is like Reaches, but returns the reason, and borrows the client.
+func Probe(ctx context.Context, object capnp.Client) error {
+	_, err := countBegun(ctx, object)
+	return err
+}
+
+// ProbedKey marks a reconnecting reference in its client's metadata: names.Ready has to Probe it, because it reports no connections.
+type ProbedKey struct{}
 
 // Arrived waits until all calls on an object have arrived, or ctx ends. It releases the client.
 func Arrived(ctx context.Context, last capnp.Client) {

@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/limit/budget"
 	"github.com/vatwork/vatwork/transport"
@@ -107,8 +108,11 @@ func (d *Door) WasOpen() bool {
 	return d.stores != nil || d.introduced != nil || d.wasEntered
 }
 
-// Store returns the store with that name, or nil.
-func (d *Door) Store(name string) Store {
+// Store returns the node's store with that name, or nil.
+func (d *Door) Store(n Node, name string) Store {
+	if name == storeapi.GrantsName && Saved != nil {
+		return Saved.Grants(n)
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.stores[name]
@@ -122,7 +126,7 @@ func (d *Door) Admit(ctx context.Context, in Cluster, peer transport.VatID, gues
 	name, proof, _ := strings.Cut(string(guest.Ticket), " ")
 	stay := d.beginStay(peer, guest)
 	var invitation Invitation
-	if store := d.Store(name); store != nil {
+	if store := d.Store(in, name); store != nil {
 		invitation, err = store.Invite(ctx, peer, proof)
 	} else {
 		invitation, err = inviteRemote(ctx, stay, in, name, peer, proof)

@@ -24,6 +24,7 @@ var Saved interface {
 	MaxKeyBytes() int
 	Live(n Node, uri string) capnp.Client
 	At(n Node, kind, key string) capnp.Client
+	Grants(n Node) Store // admits the holders of grants, which need no store
 }
 
 // A Node is a vatwork.Finder.

@@ -13,5 +13,6 @@
 // gaps, in the writes that add them. Followers get only what is on disk, so a number stands for two events only after the database
 // has gone back. Followers notice that by the events' stamps: see storeapi.StampOf.
 //
-// Each slot also has an outbox and an inbox of package messages, whose entries join the writes of its objects (messages.go).
+// Each slot also has an outbox and an inbox of package messages, whose entries join the writes of its objects (messages.go),
+// and a table of the grants in use, which learns of the writes that revoke some (grants.go).
 package keyed

@@ -40,7 +40,10 @@ func (s *Service) Erase(ctx context.Context, kind, key string) error {
 			err = context.Cause(ctx)
 		}
 	}
-	if err != nil && !storage.IsDamaged(err) && !exc.IsType(err, exc.Overloaded) {
+	if err == nil {
+		return o.slot.grants.Confirm(ctx, o.id)
+	}
+	if !storage.IsDamaged(err) && !exc.IsType(err, exc.Overloaded) {
 		return exception.Unread("the object, which is not completely erased yet,", err)
 	}
 	return err

@@ -338,6 +338,7 @@ func (x *slot) end() {
 		x.Lose()
 		err = x.Close()
 	default:
+		x.grants.Close(ctx)
 		x.outbox.Flush(ctx)
 		err = x.GiveUp(ctx, x.service.Log)
 	}

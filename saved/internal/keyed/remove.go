@@ -37,6 +37,7 @@ func (r *record) remove(ctx context.Context, u *update) (err error) {
 	if err != nil {
 		return err
 	}
+	u.isRemoval = true
 	u.entries = append(u.entries, mark, database.Entry{Key: unfinishedRemovals + r.id, Value: []byte(r.kind.Name + "/" + r.key)})
 	for name := range all {
 		u.reminders = append(u.reminders, reschedule{name, func(old reminder) reminder { return old.movedTo(time.Time{}) }})

@@ -100,7 +100,7 @@ func (s *Store) findURI(ctx context.Context, uri string) (digest, error) {
 		return "", storeapi.Refuse(storeapi.InvalidArgument, "the saved reference is one of another store")
 	}
 	switch _, err := s.read(ctx, secret.digest()); {
-	case errors.Is(err, errNone):
+	case errors.Is(err, ErrNone):
 		return "", nil
 	case err != nil && !storage.IsDamaged(err): // Damaged references can be revoked, too.
 		return "", err

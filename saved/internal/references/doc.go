@@ -8,4 +8,7 @@
 //   - guest.go: a program that has nothing but the URI gets into the node.
 //   - holder.go: the holder of a reference saves more references to the object, and revokes them.
 //   - links.go: another member saves and revokes references to objects by key, and asks whether to admit a guest.
+//
+// The links of grants have the same terms, guests and holders' calls, but no store: package grants keeps them in their objects.
+// grant_link.go has their format and their holders' side, and grant_front.go lets programs outside the cluster use them.
 package references

@@ -122,12 +122,12 @@ func decode(d digest, value []byte) (*reference, error) {
 	return r, nil
 }
 
-// get returns the value of an entry, or errNone. Other errors have the type disconnected, so that live references try again.
+// get returns the value of an entry, or ErrNone. Other errors have the type disconnected, so that live references try again.
 func (s *Store) get(ctx context.Context, key string) ([]byte, error) {
 	value, err := s.database().Get(ctx, key)
 	switch {
 	case err == nil && value == nil:
-		return nil, errNone
+		return nil, ErrNone
 	case err == nil:
 		return value, nil
 	case s.running.Err() != nil:

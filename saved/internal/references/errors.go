@@ -1,28 +1,35 @@
 package references
 
 import (
+	"fmt"
+
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
 
 var errClosed = exception.Disconnected("the store of saved references has closed")
 
 // Gone is the code of errors that say that a reference was revoked, or has expired.
-const Gone vat.ErrorCode = "the saved reference is gone"
+const Gone = storeapi.Gone
 
 // The codes with which a store refuses a vat. A guest gets these in place of Gone, because a refusal also fails its calls on other references.
 const (
 	refusedUnknown vat.ErrorCode = "there is no such saved reference: it was revoked, or has expired"
 	refusedExpired vat.ErrorCode = "the saved reference has expired"
-	refusedVat     vat.ErrorCode = "the saved reference is not for the vat"
+	refusedVat                   = storeapi.NotForVat
 )
 
+func refusedFor(caller transport.VatID) error { return fmt.Errorf("%w %s", refusedVat, caller) }
+
+// The errors with the code Gone.
 var (
-	errNone    = gone(string(refusedUnknown))
-	errExpired = gone(string(refusedExpired))
-	errRevoked = gone("revoked")
+	ErrNone    = gone(string(refusedUnknown))
+	ErrExpired = gone(string(refusedExpired))
+	ErrRevoked = gone("revoked")
 )
 
 // A goneError has the code Gone, and a text of its own.

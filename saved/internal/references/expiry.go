@@ -41,7 +41,7 @@ func (s *Store) revokeExpired(ctx context.Context, now time.Time) error {
 		if err != nil || len(expired) == 0 {
 			return err
 		}
-		if _, err := s.revoke(ctx, errExpired, expired...); err != nil || len(expired) < most {
+		if _, err := s.revoke(ctx, ErrExpired, expired...); err != nil || len(expired) < most {
 			return err
 		}
 	}
@@ -73,7 +73,7 @@ func (s *Store) unreachable(ctx context.Context, now time.Time) (map[string]bool
 		r, err := s.read(ctx, d)
 		if err == nil {
 			count[string(r.Object)]++
-		} else if !errors.Is(err, errNone) && !storage.IsDamaged(err) {
+		} else if !errors.Is(err, ErrNone) && !storage.IsDamaged(err) {
 			return nil, err
 		}
 	}

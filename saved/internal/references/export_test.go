@@ -31,7 +31,6 @@ const (
 
 var (
 	Parse     = parse
-	ErrNone   = errNone
 	ErrClosed = errClosed
 )
 

@@ -45,15 +45,15 @@ func (s forGuests) Invite(ctx context.Context, peer transport.VatID, proof strin
 		return none, errcode.Private(err)
 	}
 	r, err := s.read(ctx, digest(proof))
-	if errors.Is(err, errNone) {
+	if errors.Is(err, ErrNone) {
 		return none, refusedUnknown
 	}
 	if err != nil {
 		return none, errcode.Private(err)
 	}
-	if err := refuses(r.Terms, peer, time.Now()); err != nil {
+	if err := Refuses(r.Terms, peer, time.Now()); err != nil {
 		s.Refused.Add(1) // The node logs the refusal.
-		if errors.Is(err, errExpired) {
+		if errors.Is(err, ErrExpired) {
 			return none, refusedExpired
 		}
 		return none, err
@@ -64,9 +64,19 @@ func (s forGuests) Invite(ctx context.Context, peer transport.VatID, proof strin
 	}, nil
 }
 
+// ticketOf returns the ticket for a URI, or why that is malformed.
+func ticketOf(uri string) ([]byte, error) {
+	if storeapi.IsGrantLink(uri) {
+		l, err := parseGrant(uri)
+		return guests.Ticket(storeapi.GrantsName, string(l.token.Bytes())), err
+	}
+	key, s, err := parse(uri)
+	return guests.Ticket(published(key), string(s.digest())), err
+}
+
 // Dial connects to the nodes that a URI names, as a guest, and returns a live reference. The caller must release it, and close the client.
 func Dial(ctx context.Context, uri string, cfg vatwork.ClientConfig) (capnp.Client, *vatwork.Client, error) {
-	key, s, err := parse(uri)
+	ticket, err := ticketOf(uri)
 	if err != nil {
 		return capnp.Client{}, nil, err
 	}
@@ -76,7 +86,7 @@ func Dial(ctx context.Context, uri string, cfg vatwork.ClientConfig) (capnp.Clie
 	if len(cfg.Nodes) == 0 {
 		return capnp.Client{}, nil, storeapi.Refuse(storeapi.InvalidArgument, "saved: the URI names no node to connect to: it was cut off after its secret, or its host gave none in Options.Nodes")
 	}
-	cfg.Ticket = guests.Ticket(published(key), string(s.digest()))
+	cfg.Ticket = ticket
 	client, err := vatwork.Dial(ctx, cfg)
 	if err != nil {
 		return capnp.Client{}, nil, explainDial(err)
@@ -111,9 +121,9 @@ func (c guestClient) Directory() names.Directory {
 func goneIn(err error) error {
 	switch {
 	case errors.Is(err, refusedUnknown):
-		return errNone
+		return ErrNone
 	case errors.Is(err, refusedExpired):
-		return errExpired
+		return ErrExpired
 	}
 	return nil
 }

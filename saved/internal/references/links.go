@@ -61,14 +61,14 @@ func (l linksServer) Revoke(ctx context.Context, text []byte) error {
 		return err
 	}
 	r, err := l.store.read(ctx, digest(text))
-	if errors.Is(err, errNone) {
+	if errors.Is(err, ErrNone) {
 		return l.store.revokeAndWait(ctx)
 	} else if err != nil {
 		return err
 	}
 	if t, err := l.store.readTarget(ctx, string(r.Object)); err == nil && t.byKey == nil {
 		return storeapi.Refuse(storeapi.InvalidArgument, "the URI is not a link to a durable object: only its store's node can revoke it")
-	} else if err != nil && !errors.Is(err, errNone) {
+	} else if err != nil && !errors.Is(err, ErrNone) {
 		return err
 	}
 	return l.store.revokeAndWait(ctx, r.digest)
@@ -127,6 +127,10 @@ func SaveLink(ctx context.Context, at vatwork.Finder, kind, key string, t storea
 
 // RevokeLink revokes a reference to an object by key, wherever its store is.
 func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
+	if storeapi.IsGrantLink(uri) {
+		_, err := RevokeGrant(ctx, at, uri)
+		return err
+	}
 	key, s, err := parse(uri)
 	if err != nil {
 		return err

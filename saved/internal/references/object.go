@@ -32,7 +32,7 @@ func (t target) name() string {
 	return t.kind.Name
 }
 
-// readTarget reads the entry of an object. It returns errNone if the object was removed with its last reference.
+// readTarget reads the entry of an object. It returns ErrNone if the object was removed with its last reference.
 func (s *Store) readTarget(ctx context.Context, id string) (target, error) {
 	value, err := s.get(ctx, storage.Objects+id)
 	if err != nil {

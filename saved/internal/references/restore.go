@@ -27,18 +27,26 @@ func Restore(ctx context.Context, directory func() names.Directory, host HostFun
 	if err != nil {
 		return capnp.Client{}, err
 	}
-	var store capnp.Client
+	store, err := findStore(ctx, directory, published(key))
+	if err != nil {
+		return capnp.Client{}, err
+	}
+	defer store.Release()
+	return restoreFrom(ctx, host, key, s, store)
+}
+
+// findStore looks up the name of a store or front. The caller must release the result.
+func findStore(ctx context.Context, directory func() names.Directory, name string) (store capnp.Client, err error) {
 	err = retry(ctx, func(ctx context.Context) (err error) {
 		d := directory()
 		defer d.Release()
-		store, err = names.Lookup[capnp.Client](ctx, d, published(key))
+		store, err = names.Lookup[capnp.Client](ctx, d, name)
 		return err
 	})
 	if err != nil {
 		return capnp.Client{}, fmt.Errorf("saved: no node that can be reached has the store of the reference: %w", err)
 	}
-	defer store.Release()
-	return restoreFrom(ctx, host, key, s, store)
+	return store, nil
 }
 
 // patience is how long a caller looks for a store, and then waits for its calls to go directly to the host, and no longer through the node that it has
@@ -58,6 +66,9 @@ func init() { stop.Declare(stop.Background, storeapi.StoreMethods(nil, nil), "pr
 
 // Live returns a reference that restores a URI again whenever its store has another host. The caller must release it.
 func Live(at vatwork.Finder, uri string) capnp.Client {
+	if storeapi.IsGrantLink(uri) {
+		return liveGrant(at, uri)
+	}
 	key, s, err := parse(uri)
 	if err != nil {
 		return capnp.ErrorClient(err)
@@ -130,20 +141,31 @@ func (s storeServer) Prove(context.Context) (signature []byte, err error) {
 
 func (s storeServer) Restore(ctx context.Context, text []byte) (ref.Ref, error) {
 	if len(text) != len(secret{}) {
-		return ref.Ref{}, errNone
+		return ref.Ref{}, ErrNone
 	}
 	vat.Go(ctx)
-	caller := vat.Caller(ctx)
-	if caller.IsProxy { // An unknown caller must not match the vat that passed its call on.
-		caller.ID = "behind " + caller.ID
-	}
-	c, err := s.restore(ctx, secret(text).digest(), caller.ID)
+	c, err := s.restore(ctx, secret(text).digest(), Caller(ctx))
 	if err != nil {
 		return ref.Ref{}, err
 	}
-	object := vat.FromClient[ref.Ref](s.Node.Vat(), c)
-	context.AfterFunc(ctx, object.Release) // Otherwise the object stays in memory until the next garbage collection.
-	return object, nil
+	return ForResults(ctx, s.Node.Vat(), c), nil
+}
+
+// Caller returns the vat that restores a reference with the method that has ctx.
+func Caller(ctx context.Context) transport.VatID {
+	caller := vat.Caller(ctx)
+	if caller.IsProxy { // An unknown caller must not match the vat that passed its call on.
+		return "behind " + caller.ID
+	}
+	return caller.ID
+}
+
+// ForResults returns c as a result of the method with ctx, and releases it after the method. Otherwise the object would stay in
+// memory until the next garbage collection.
+func ForResults(ctx context.Context, v *vat.Vat, c capnp.Client) ref.Ref {
+	object := vat.FromClient[ref.Ref](v, c)
+	context.AfterFunc(ctx, object.Release)
+	return object
 }
 
 // restore returns the object of a reference for a vat. The caller must release it.
@@ -155,7 +177,7 @@ func (s *Store) restore(ctx context.Context, d digest, caller transport.VatID) (
 	if err != nil {
 		return capnp.Client{}, err
 	}
-	if err := refuses(r.Terms, caller, time.Now()); err != nil {
+	if err := Refuses(r.Terms, caller, time.Now()); err != nil {
 		s.Refused.Add(1)
 		s.repeats.Warn("saved reference refused", "reference", d.String(), "label", r.Terms.Label, "peer", string(caller), "err", err)
 		return capnp.Client{}, err

@@ -30,7 +30,7 @@ type removal struct {
 // revokeAndWait revokes references, and waits until none of their calls can begin at any node. If they are already gone,
 // it waits for earlier revocations: the caller may be repeating one.
 func (s *Store) revokeAndWait(ctx context.Context, digests ...digest) error {
-	ended, err := s.revoke(ctx, errRevoked, digests...)
+	ended, err := s.revoke(ctx, ErrRevoked, digests...)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (s *Store) addReferences(ctx context.Context, r *removal, digests []digest)
 			continue // It has expired together with its origin.
 		}
 		x, keys, err := s.readAll(ctx, digests[i])
-		if errors.Is(err, errNone) {
+		if errors.Is(err, ErrNone) {
 			continue
 		}
 		if err != nil {

@@ -107,7 +107,7 @@ func (s *Store) add(ctx context.Context, what storeapi.Reference, others ...data
 	if err := s.database().Set(ctx, append(entries, others...)...); err != nil {
 		return "", fmt.Errorf("saved: not saved: %w", cmp.Or(context.Cause(s.running), err))
 	}
-	if hasExpired(r.Terms, time.Now()) { // No error: the end may have been near, or the holder's clock may differ.
+	if HasExpired(r.Terms, time.Now()) { // No error: the end may have been near, or the holder's clock may differ.
 		s.repeats.Warn("a reference has expired before it was saved", "reference", r.digest.String(), "label", r.Terms.Label, "expires", storeapi.Time(r.Terms.Expires))
 	}
 	return format(s.public(), secret, s.nodes()...), nil

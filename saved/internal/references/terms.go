@@ -1,7 +1,6 @@
 package references
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -49,17 +48,17 @@ func checkTerms(t storeapi.Terms) error {
 	return nil
 }
 
-func hasExpired(t storeapi.Terms, now time.Time) bool {
+func HasExpired(t storeapi.Terms, now time.Time) bool {
 	return t.Expires != 0 && t.Expires <= now.UnixNano()
 }
 
-// refuses returns why a vat cannot restore a reference now, or nil.
-func refuses(t storeapi.Terms, caller transport.VatID, now time.Time) error {
+// Refuses returns why a vat cannot restore a reference now, or nil.
+func Refuses(t storeapi.Terms, caller transport.VatID, now time.Time) error {
 	switch {
-	case hasExpired(t, now):
-		return errExpired
+	case HasExpired(t, now):
+		return ErrExpired
 	case len(t.Recipients) > 0 && !slices.Contains(t.Recipients, string(caller)):
-		return fmt.Errorf("%w %s", refusedVat, caller)
+		return refusedFor(caller)
 	}
 	return nil
 }
@@ -70,6 +69,18 @@ func methodsOf(t storeapi.Terms) (all []capnp.Method) {
 		all = append(all, capnp.Method{InterfaceID: m.InterfaceID, MethodID: m.Ordinal, MethodName: m.Name})
 	}
 	return all
+}
+
+// DeriveTerms returns the terms of a reference that a holder saves, who has asked for t. It ends with its origin at the latest.
+func DeriveTerms(origin, t storeapi.Terms) (_ storeapi.Terms, err error) {
+	if err := checkTerms(t); err != nil {
+		return t, err
+	}
+	if origin.Expires != 0 && (t.Expires == 0 || origin.Expires < t.Expires) {
+		t.Expires = origin.Expires
+	}
+	t.Methods, err = within(origin.Methods, t.Methods)
+	return t, err
 }
 
 // within returns those of the allowed methods that are wanted. An empty list means all methods.

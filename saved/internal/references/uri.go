@@ -8,10 +8,13 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"slices"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // Scheme is the prefix of all URIs of saved references.
@@ -42,7 +45,12 @@ func (d digest) isOwn() bool { return len(d) != sha256.Size }
 
 // format returns the URI of a reference in the store with the given key. nodes are as in ClientConfig.Nodes of package vatwork.
 func format(key ed25519.PublicKey, s secret, nodes ...string) string {
-	uri := Scheme + encode(key) + "/" + encode(s[:])
+	return formatAt(Scheme+encode(key), s, nodes)
+}
+
+// formatAt returns a URI whose first part says where the reference is stored.
+func formatAt(first string, s secret, nodes []string) string {
+	uri := first + "/" + encode(s[:])
 	for _, n := range nodes {
 		id, address, _ := strings.Cut(n, "@")
 		mark := ""
@@ -63,16 +71,28 @@ var strictly = base64.RawURLEncoding.Strict()
 
 // parse reads a URI, except for its nodes, which are only a hint.
 func parse(uri string) (key ed25519.PublicKey, s secret, err error) {
-	rest, isURI := strings.CutPrefix(strings.TrimSpace(uri), Scheme)
-	first, rest, _ := strings.Cut(rest, "/")
-	second, _, _ := strings.Cut(rest, "/")
-	key, keyErr := strictly.DecodeString(first)
-	text, secretErr := strictly.DecodeString(second)
-	if !isURI || keyErr != nil || secretErr != nil || len(key) != ed25519.PublicKeySize || len(text) != len(s) {
+	key, s, isURI := split(uri, Scheme)
+	switch {
+	case storeapi.IsGrantLink(uri):
+		return nil, s, storeapi.Refuse(storeapi.InvalidArgument, "saved: the link is that of a grant, which no store has: use Restore, Live, Dial or RevokeLink")
+	case !isURI || len(key) != ed25519.PublicKeySize:
 		// The error leaves out the text, which may have a secret: errors get into logs.
 		return nil, s, storeapi.Refuse(storeapi.InvalidArgument, "saved: a text of %d bytes is no saved reference, or was not copied as it is: want %sKEY/SECRET with 43 and 22 characters", len(uri), Scheme)
 	}
-	return key, secret(text), nil
+	return key, s, nil
+}
+
+// split decodes the two parts of a URI that follow its scheme.
+func split(uri, scheme string) (first []byte, s secret, ok bool) {
+	rest, hasScheme := strings.CutPrefix(strings.TrimSpace(uri), scheme)
+	firstText, rest, _ := strings.Cut(rest, "/")
+	secretText, _, _ := strings.Cut(rest, "/")
+	first, firstErr := strictly.DecodeString(firstText)
+	second, secondErr := strictly.DecodeString(secretText)
+	if !hasScheme || firstErr != nil || secondErr != nil || len(second) != len(s) {
+		return nil, s, false
+	}
+	return first, secret(second), true
 }
 
 // localMark precedes a node that only programs on its machine can reach. Dial tries it, but Nodes leaves it out, as earlier releases do: programs
@@ -103,15 +123,33 @@ func (s *Store) nodes() []string {
 	if s.Options.Nodes != nil {
 		return s.Options.Nodes
 	}
-	v := s.Node.Vat()
+	if s.Shared == nil {
+		return nodesOf(s.Node.Vat(), nil)
+	}
+	return nodesOf(s.Node.Vat(), s.Node.Member().Members()) // One of them may be the next host.
+}
+
+// GrantNodes returns the nodes for the link of a new grant. It prefers hosts, which are vat ids. Other members fill up the list,
+// because they may have become hosts a moment ago.
+func GrantNodes(node *vatwork.Node, hosts []string) []string {
+	var first, rest []cluster.Member
+	for _, m := range node.Member().Members() {
+		if slices.Contains(hosts, string(m.ID)) {
+			first = append(first, m)
+		} else {
+			rest = append(rest, m)
+		}
+	}
+	return nodesOf(node.Vat(), append(first, rest...))
+}
+
+// nodesOf returns the nodes for a new URI: v itself, and the first members that are alive.
+func nodesOf(v *vat.Vat, members []cluster.Member) []string {
 	all, isLocal := namesOf(string(v.ID()), v.Addrs(), false), false
 	if len(all) == 0 { // Only programs on this machine can use the URI.
 		all, isLocal = namesOf(string(v.ID()), v.Addrs(), true), true
 	}
-	if s.Shared == nil {
-		return all
-	}
-	for _, m := range s.Node.Member().Members() { // One of them may be the next host.
+	for _, m := range members {
 		if m.State == cluster.Alive && m.ID != v.ID() && len(all) < maxNodes {
 			all = append(all, namesOf(string(m.ID), m.Addresses, isLocal)...)
 		}
@@ -139,6 +177,6 @@ func namesOf(id string, addrs []string, isLocal bool) []string {
 
 // CheckURI implements saved.CheckURI.
 func CheckURI(uri string) error {
-	_, _, err := parse(uri)
+	_, err := ticketOf(uri)
 	return err
 }

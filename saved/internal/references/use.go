@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // inUse has what a store keeps in memory: the references in use, and the objects to which they lead.
@@ -120,20 +121,16 @@ func (u *inUse) newRelayLocked(r *reference, t target) (capnp.Client, *vat.Relay
 	s, v, a := u.store, u.store.Node.Vat(), u.accessLocked(r)
 	a.isLink = t.byKey != nil
 	l, terms := s.database(), r.Terms
-	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{
-		Context: a,
-		Check: func() error { // After a pause of the process, calls can come before the timers that end the relay.
-			if terms.Expires != 0 && hasExpired(terms, time.Now()) {
-				return errExpired
-			}
-			return l.Check() // The next node may have revoked the reference.
-		},
-		Only: methodsOf(r.Terms),
-		Answer: map[uint64]func() capnp.Client{
-			persistentMethod.InterfaceID: func() capnp.Client { return vat.ToClient(v, s.newSaver(r.digest)) },
-			originMethod.InterfaceID:     func() capnp.Client { return vat.ToClient(v, s.newOrigin(r.digest)) },
-		},
-	})
+	save := func(ctx context.Context, t storeapi.Terms) (string, error) { return s.saveForHolder(ctx, r.digest, t) }
+	config := relayConfig(v, terms, save, originMethod, func() ref.Ref { return s.newOrigin(r.digest).Ref })
+	config.Context = a
+	config.Check = func() error { // After a pause of the process, calls can come before the timers that end the relay.
+		if terms.Expires != 0 && HasExpired(terms, time.Now()) {
+			return ErrExpired
+		}
+		return l.Check() // The next node may have revoked the reference.
+	}
+	c, relay := vat.NewRelayWith[capnp.Client](v, config)
 	a.relays = append(a.relays.pruned(), weak.Make(relay))
 	return c, relay
 }
@@ -154,7 +151,7 @@ func (u *inUse) accessLocked(r *reference) *access {
 		known.Pointer = weak.Make(a)
 	}
 	if d := r.digest; r.Terms.Expires != 0 && known.expiry == nil {
-		known.expiry = time.AfterFunc(time.Until(storeapi.Time(r.Terms.Expires)), func() { u.end(d, errExpired) })
+		known.expiry = time.AfterFunc(time.Until(storeapi.Time(r.Terms.Expires)), func() { u.end(d, ErrExpired) })
 	}
 	u.accesses[r.digest] = known
 	return a
@@ -165,7 +162,7 @@ func (u *inUse) forgetAccessLocked(d digest) {
 	delete(u.accesses, d)
 }
 
-const maxHolders = 64 // holders listed per saved reference; beyond: the rest are omitted
+const MaxHolders = 64 // holders listed per saved reference; beyond: the rest are omitted
 
 // holders returns the ids of the vats that hold each reference.
 func (u *inUse) holders() map[digest][]string {
@@ -185,7 +182,7 @@ func (u *inUse) holders() map[digest][]string {
 	all := map[digest][]string{}
 	for relay, ids := range u.store.Node.Vat().RelayHolders() {
 		for _, id := range ids {
-			if d, ok := digests[relay]; ok && len(all[d]) < maxHolders && !slices.Contains(all[d], string(id)) {
+			if d, ok := digests[relay]; ok && len(all[d]) < MaxHolders && !slices.Contains(all[d], string(id)) {
 				all[d] = append(all[d], string(id))
 			}
 		}
@@ -246,7 +243,7 @@ func (u *inUse) awaitCanceled(ctx context.Context, digests ...digest) error {
 // endExpired ends the use of references that end before now. Their entries stay. Their timers are late if the clock was set, or the machine
 // has slept.
 func (u *inUse) endExpired(now time.Time) {
-	u.endWhere(errExpired, func(a *access) bool { return hasExpired(a.terms, now) })
+	u.endWhere(ErrExpired, func(a *access) bool { return HasExpired(a.terms, now) })
 }
 
 // stopExpiries stops the timers of a closed store, which would keep it in memory.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A stopping node keeps a slot until its accepted work is done, and that work may call back one of the slot's objects.
@@ -59,11 +60,11 @@ func (s *slot) setBypass(session storeapi.Slot, isClosing bool) (objects []capnp
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bypass, s.isClosing = session, isClosing
-	for key, x := range s.references {
+	for t, x := range s.references {
 		switch {
 		case x.isLazy:
 		case session.IsValid():
-			s.connectBypass(key, x)
+			s.connectBypass(t, x)
 		default:
 			objects = append(objects, x.drain.Bypass(capnp.Client{}, false))
 		}
@@ -72,8 +73,13 @@ func (s *slot) setBypass(session storeapi.Slot, isClosing bool) (objects []capnp
 }
 
 // connectBypass is like connect, for s.bypass. The caller holds mu.
-func (s *slot) connectBypass(key string, x *reference) {
-	object := s.bypass.Open(s.ctx, key)
+func (s *slot) connectBypass(t target, x *reference) {
+	var object ref.Ref
+	if g := x.grant; g != nil {
+		object = s.bypass.OpenGrant(s.ctx, g.token, g.holder)
+	} else {
+		object = s.bypass.Open(s.ctx, t.key)
+	}
 	defer object.Release()
 	x.drain.Bypass(vat.ToClient(s.vat, object), s.isClosing).Release()
 }

@@ -1,0 +1,210 @@
+package grants
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/references"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// An Edit is the part of a write that stores or deletes one row.
+type Edit struct {
+	Entry database.Entry
+	token storeapi.GrantToken // Its digest is zero for a deletion.
+}
+
+// Mint returns a link for the object with a kind and an id, and the edit that makes it valid. Until that is written, or the method with
+// ctx returns, the link isn't gone for good: the method may open it, in order to return a reference.
+func (t *Table) Mint(ctx context.Context, kind, object, name string, terms storeapi.Terms) (link string, _ Edit, err error) {
+	if name == "" || len(name) > references.MaxLabelBytes || strings.HasPrefix(name, references.Scheme) {
+		return "", Edit{}, storeapi.Refuse(storeapi.InvalidArgument,
+			"saved: Grant: a name of %d bytes: want 1 to %d, which don't begin with %q", len(name), references.MaxLabelBytes, references.Scheme)
+	}
+	if terms, err = references.DeriveTerms(storeapi.Terms{}, terms); err != nil {
+		return "", Edit{}, err
+	}
+	link, e, err := t.newLink(targetOf(kind, object, storeapi.GrantRowOf(name)), storeapi.Grant{Terms: terms, Name: []byte(name)})
+	if err != nil {
+		return "", Edit{}, err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.unwritten == nil {
+		t.unwritten = map[storeapi.GrantToken]func() bool{}
+	}
+	t.unwritten[e.token] = context.AfterFunc(ctx, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.unwritten, e.token)
+	})
+	return link, e, nil
+}
+
+func targetOf(kind, object string, r storeapi.GrantRow) storeapi.GrantTarget {
+	return storeapi.GrantTarget{Kind: kind, Object: [16]byte([]byte(object)), Row: r}
+}
+
+// newLink completes the row of a new link.
+func (t *Table) newLink(at storeapi.GrantTarget, g storeapi.Grant) (link string, _ Edit, _ error) {
+	link, token := references.NewGrantLink(at, t.Nodes())
+	now := t.Clock.Now()
+	if g.Created, g.Digest = now.UnixNano(), token.Digest[:]; references.HasExpired(g.Terms, now) {
+		t.Log.Warn("a reference has expired before it was saved", "kind", at.Kind, "grant", (&row{Grant: g, id: at.Row}).listedID(), "expires", storeapi.Time(g.Terms.Expires))
+	}
+	value, err := ref.Marshal(&g)
+	return link, Edit{database.Entry{Key: t.entryKey(at.ObjectID(), at.Row), Value: value}, token}, err
+}
+
+func (t *Table) deletion(at storeapi.GrantTarget) Edit {
+	return Edit{database.Entry{Key: t.entryKey(at.ObjectID(), at.Row)}, storeapi.GrantToken{GrantTarget: at}}
+}
+
+// Deletions returns the edits that revoke what a list shows under an id. Any text can be a name, so an id that looks like a row stands
+// for both.
+func (t *Table) Deletions(kind, object, id string) ([]Edit, error) {
+	if strings.HasPrefix(strings.TrimSpace(id), references.Scheme) { // Otherwise this would succeed, and revoke nothing.
+		return nil, storeapi.Refuse(storeapi.InvalidArgument, "saved: RevokeGrant takes a grant's name, not its link: use RevokeLink")
+	}
+	all := []Edit{t.deletion(targetOf(kind, object, storeapi.GrantRowOf(id)))}
+	if r, isRow := storeapi.ParseGrantRow(id); isRow {
+		all = append(all, t.deletion(targetOf(kind, object, r)))
+	}
+	return all, nil
+}
+
+// A Change is a write that stores or deletes rows of one object, from before it is queued until it has ended.
+type Change struct {
+	table  *Table
+	object string
+	rows   map[storeapi.GrantRow]storeapi.GrantToken // the last edit of each; empty if the object is removed
+	done   chan struct{}
+
+	// IsInUse reports whether calls can pass one of the links that the write revokes.
+	IsInUse bool
+}
+
+// Begin announces a write with edits of the object with an id. Without edits, the write removes the object. The caller must call End
+// before anything learns that the write has ended, or Cancel if it can't queue the write.
+func (t *Table) Begin(object string, edits []Edit) *Change {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.beginLocked(object, edits)
+}
+
+func (t *Table) beginLocked(object string, edits []Edit) *Change {
+	c := &Change{table: t, object: object, rows: map[storeapi.GrantRow]storeapi.GrantToken{}, done: make(chan struct{})}
+	for _, e := range edits {
+		c.rows[e.token.Row] = e.token
+		if stop := t.unwritten[e.token]; stop != nil {
+			stop()
+			delete(t.unwritten, e.token)
+		}
+	}
+	o := t.objectLocked(object)
+	o.changes = append(o.changes, c)
+	c.IsInUse = slices.ContainsFunc(withRelays(c.accessesLocked()), c.revokes)
+	return c
+}
+
+// accessesLocked returns the accesses of the families that c changes.
+func (c *Change) accessesLocked() []*access {
+	return c.table.objects[c.object].accesses(slices.Collect(maps.Keys(c.rows))...)
+}
+
+// touches reports whether c changes a row, or one of a chain, which may be nil.
+func (c *Change) touches(id storeapi.GrantRow, chain []*row) bool {
+	has := func(id storeapi.GrantRow) bool { _, has := c.rows[id]; return has }
+	return len(c.rows) == 0 || has(id) || slices.ContainsFunc(chain, func(r *row) bool { return has(r.id) })
+}
+
+// revokes reports whether c ends an access that has its chain. Writing the same grant again doesn't.
+func (c *Change) revokes(a *access) bool {
+	return len(c.rows) == 0 || slices.ContainsFunc(a.chain, func(r *row) bool {
+		next, isChanged := c.rows[r.id]
+		return isChanged && !bytes.Equal(next.Digest[:], r.Digest)
+	})
+}
+
+var errUnsure = exception.Disconnected("the grant may have been revoked")
+
+// End cuts the calls through the links that the write has revoked. Gone is final, so after an error they fail as disconnected, and
+// their holders open the links again. End waits only for turns of the vat.
+func (c *Change) End(err error) {
+	t, why := c.table, references.ErrRevoked
+	if err != nil {
+		why = errUnsure
+	}
+	var ended []*access
+	t.mu.Lock()
+	for _, a := range c.accessesLocked() {
+		if a.chain == nil {
+			a.missed = append(a.missed, c)
+		} else if c.revokes(a) {
+			a.end(why)
+			ended = append(ended, a)
+		}
+	}
+	ended = withRelays(ended)
+	for _, token := range c.rows {
+		t.noteUntidyLocked(token.GrantTarget)
+	}
+	c.leaveLocked()
+	t.mu.Unlock()
+	for _, a := range ended {
+		a.grant.Cut()
+	}
+}
+
+// Cancel withdraws a write that was never queued.
+func (c *Change) Cancel() {
+	c.table.mu.Lock()
+	defer c.table.mu.Unlock()
+	c.leaveLocked()
+}
+
+func (c *Change) leaveLocked() {
+	o := c.table.objects[c.object]
+	o.changes = slices.DeleteFunc(o.changes, func(x *Change) bool { return x == c })
+	c.table.pruneLocked(c.object)
+	close(c.done)
+}
+
+func (c *Change) wait(ctx context.Context) error {
+	select {
+	case <-c.done:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// IsInUse reports whether Confirm may have anything to wait for.
+func (t *Table) IsInUse(object string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.objects[object] != nil
+}
+
+// Confirm is Table.Confirm for the families that c has changed. Call it after End.
+func (c *Change) Confirm(ctx context.Context) error {
+	return c.table.Confirm(ctx, c.object, slices.Collect(maps.Keys(c.rows))...)
+}
+
+// Confirm waits until no call through a link that has ended can begin at any node. It covers the families with the given rows, or
+// else all of the object with an id. If a node doesn't answer within ten seconds, it fails as disconnected.
+func (t *Table) Confirm(ctx context.Context, object string, rows ...storeapi.GrantRow) error {
+	t.mu.Lock()
+	ended := slices.DeleteFunc(withRelays(t.objects[object].accesses(rows...)), func(a *access) bool { return a.Err() == nil })
+	t.mu.Unlock()
+	if err := awaitCanceled(ctx, ended); err != nil {
+		return exception.Disconnected("saved: the grant is revoked: %v", err)
+	}
+	return nil
+}

@@ -1,0 +1,44 @@
+package vat
+
+import (
+	"context"
+
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// guardGrant adapts the membrane of a new relay to a durable object's grant.
+func (x *Relay) guardGrant(m *session.Membrane, g *capability.Grant) {
+	check, unused, loop := m.Check, m.Unused, x.vat.local.Loop
+	m.GatesCallbacks = true
+	m.Check = func(c *session.Call, isCallback bool) error {
+		if err := check(c, isCallback); err != nil {
+			return err
+		}
+		x.vat.dropClients(c)
+		if c.Object == x.object {
+			return nil
+		}
+		if err := g.CheckGate(); err != nil {
+			return fault.ExceptionOf(err)
+		}
+		if !isCallback { // A result may be the object itself, which must not begin the call after the revocation's commit.
+			engine.Bind(c, g)
+		}
+		return nil
+	}
+	m.Unused = func() {
+		unused()
+		g.Unused()
+	}
+	g.Cut = func() {
+		loop.Run(func() { m.Revoke(fault.ExceptionOf(context.Cause(g))) })
+		loop.RunAfter(func() {}) // This vat's methods are canceled after that turn, and not in it.
+	}
+	g.HasCalls = func() (has bool) {
+		loop.Run(func() { has = m.HasCalls() })
+		return has
+	}
+}
