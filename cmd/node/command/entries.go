@@ -27,6 +27,9 @@ func (x *inspector) showEntries(ctx context.Context, object capnp.Client, found 
 	for _, e := range found.Entries {
 		shown := shownEntry{Damaged: e.IsDamaged}
 		c, key, isInCollection := indexapi.ParseEntry(string(e.Key))
+		if isInCollection && c == indexapi.Grants { // "vatnode saved list" shows them.
+			continue
+		}
 		if !isInCollection {
 			shown.Key, _ = textOrBytes(e.Key).MarshalJSON() // It never fails.
 			shown.Value, _ = textOrBytes(e.Value).MarshalJSON()

@@ -24,7 +24,7 @@ func newSavedCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "saved",
 		Short: "Manage saved references and durable objects",
-		Long:  `Lists and revokes saved references, inspects and repairs durable objects, and exports and imports both.`,
+		Long:  `Lists and revokes grants and saved references, inspects and repairs durable objects, and exports and imports them.`,
 	}
 	group(cmd)
 	cmd.AddCommand(newSavedDumpCommand(), newSavedQueryCommand(), newSavedIndexesCommand(), newSavedDropIndexCommand())
@@ -75,7 +75,7 @@ func newSavedEraseCommand() *cobra.Command {
 	return newQuery(&cobra.Command{
 		Use:   "erase KIND/KEY",
 		Short: "Erase a durable object with its events and links",
-		Long: `Removes an object's state, entries, reminders and events, and revokes all links to it. This can't be undone. The data can
+		Long: `Removes an object's state, entries, reminders and events, and revokes its grants and links. This can't be undone. The data can
 remain in exports, backups and the database's free pages. The command waits for as long as the object's node responds within
 --timeout. After an error, run it again.
 
@@ -145,18 +145,35 @@ type savedReference struct {
 }
 
 func readSaved(l storeapi.Listed) savedReference {
-	r, expires := l.Reference, storeapi.Time(l.Reference.Terms.Expires)
+	from := l.Reference
+	r := savedWith(from.Terms, from.Created, l.Holders)
+	r.ID, r.Kind, r.Object, r.Origin, r.Damaged = hex.EncodeToString(l.Digest), l.Kind, from.Name(), hex.EncodeToString(from.Origin), len(from.Object) == 0
+	return r
+}
+
+// savedWith returns a line with the fields that saved references and grants store alike.
+func savedWith(t storeapi.Terms, created int64, holders []string) savedReference {
+	expires := storeapi.Time(t.Expires)
 	return savedReference{
-		ID: hex.EncodeToString(l.Digest), Kind: l.Kind, Object: r.Name(), Label: r.Terms.Label, Recipients: r.Terms.Recipients,
-		Created: storeapi.Time(r.Created), Expires: expires, Expired: !expires.IsZero() && !expires.After(time.Now()),
-		Origin: hex.EncodeToString(r.Origin), Methods: r.Terms.MethodNames(), Holders: l.Holders, Damaged: len(r.Object) == 0,
+		Label: t.Label, Recipients: t.Recipients, Created: storeapi.Time(created), Methods: t.MethodNames(), Holders: holders,
+		Expires: expires, Expired: !expires.IsZero() && !expires.After(time.Now()),
 	}
 }
 
-// cells returns the line of r in the table.
+// cells returns the line of r in the table of a store.
 func (r savedReference) cells() []string {
 	if r.Damaged {
-		return []string{r.ID[:8], "?", "?", "damaged: revoke it", "?", "?", "?", "?", "?"}
+		return append([]string{r.ID[:8], "?", "?"}, r.termCells()...)
+	}
+	return append([]string{r.ID[:8], r.Kind, r.Object[:8]}, r.termCells()...)
+}
+
+const termsHeading = "LABEL\tFOR\tCREATED\tEXPIRES\tONLY\tHELD BY"
+
+// termCells returns the cells below termsHeading.
+func (r savedReference) termCells() []string {
+	if r.Damaged {
+		return []string{"damaged: revoke it", "?", "?", "?", "?", "?"}
 	}
 	expires := r.Expires.Format(time.DateTime)
 	if r.Expires.IsZero() {
@@ -169,19 +186,25 @@ func (r savedReference) cells() []string {
 		holders = append(holders, transport.VatID(id).Short())
 	}
 	list := func(all []string, none string) string { return cmp.Or(strings.Join(all, ","), none) }
-	return []string{
-		r.ID[:8], r.Kind, r.Object[:8], r.Label, list(r.Recipients, "any"), r.Created.Format(time.DateTime), expires, list(r.Methods, "all"), list(holders, "-"),
-	}
+	return []string{r.Label, list(r.Recipients, "any"), r.Created.Format(time.DateTime), expires, list(r.Methods, "all"), list(holders, "-")}
 }
 
 func newSavedListCommand() *cobra.Command {
 	return withJSON(newQuickQuery(&cobra.Command{
-		Use:   "list",
-		Short: "List a node's saved references",
-		Long: `Lists the saved references in a node's store. If another node hosts the store, the error names it. ONLY lists the
-methods that a reference allows, and HELD BY its current holders. URIs aren't shown, because the store doesn't keep them.`,
-		Example: "  vatnode saved list --data data/chat",
-	}, func(ctx context.Context, q *query, _ []string) error {
+		Use:   "list [KIND/KEY]",
+		Short: "List an object's grants, or a node's saved references",
+		Long: `With KIND/KEY, lists a durable object's grants and the links derived from them, from any member. Otherwise it lists the
+saved references in a node's store. If another node hosts the store, the error names it. ONLY lists the methods that a
+link allows, and HELD BY its current holders. The links themselves aren't shown, because they aren't stored.`,
+		Example: "  vatnode saved list document/plan --data data/one\n  vatnode saved list --data data/chat",
+	}, func(ctx context.Context, q *query, args []string) error {
+		if len(args) > 0 {
+			var x inspector
+			if err := x.choose(ctx, q, args[0]); err != nil {
+				return err
+			}
+			return x.listGrants(ctx)
+		}
 		store, err := q.savedStore(ctx)
 		if err != nil {
 			return err
@@ -197,18 +220,29 @@ methods that a reference allows, and HELD BY its current holders. URIs aren't sh
 				all, after = append(all, readSaved(l)), l.Digest
 			}
 		}
-		return printTable(q, all, "ID\tKIND\tOBJECT\tLABEL\tFOR\tCREATED\tEXPIRES\tONLY\tHELD BY", savedReference.cells)
+		return printTable(q, all, "ID\tKIND\tOBJECT\t"+termsHeading, savedReference.cells)
 	}))
 }
 
 func newSavedRevokeCommand() *cobra.Command {
 	return newQuickQuery(&cobra.Command{
-		Use:   "revoke REFERENCE",
-		Short: "Revoke a saved reference",
-		Long: `Immediately revokes a saved reference and all references derived from it, including those in use. Other references to
-the same object are unaffected. REFERENCE is a URI, or an ID from "vatnode saved list".`,
-		Example: "  vatnode saved revoke 5f2c91e0 --data data/chat",
+		Use:   "revoke REFERENCE [KIND/KEY]",
+		Short: "Revoke a grant or a saved reference",
+		Long: `Immediately revokes a grant or a saved reference, and all links derived from it, including those in use. Other links to
+the same object are unaffected. REFERENCE is a link, or an ID from "vatnode saved list". For the ID of a grant, add its
+object. Any member can revoke a grant.`,
+		Example: "  vatnode saved revoke 5f2c91e0 --data data/chat\n  vatnode saved revoke bob document/plan --data data/one",
 	}, func(ctx context.Context, q *query, args []string) error {
+		switch {
+		case storeapi.IsGrantLink(args[0]):
+			return q.revokeGrantLink(ctx, args[0])
+		case len(args) > 1:
+			var x inspector
+			if err := x.choose(ctx, q, args[1]); err != nil {
+				return err
+			}
+			return x.revokeGrant(ctx, args[0])
+		}
 		store, err := q.savedStore(ctx)
 		if err != nil {
 			return err
