@@ -14,7 +14,7 @@ import (
 
 var jobs = saved.Declare[jobapi.Job, jobapi.JobState]("job")
 
-// A job is a durable object. Its state can't hold references, so it holds a worker's name and a link's URI.
+// A job is a durable object. Its state can't hold references, so it holds its worker's name.
 type job struct{ jobapi.JobState }
 
 func openJob(_ context.Context, state jobapi.JobState) (jobapi.JobServer, error) {
@@ -59,40 +59,15 @@ func (j *job) Output(ctx context.Context) (jobapi.Output, error) {
 	return output, output.Resolve(ctx) // Returning earlier would cancel Run.
 }
 
-func (j *job) Share(ctx context.Context) (link string, err error) {
-	if j.Link != "" {
-		return j.Link, nil
-	}
-	j.Link, err = saved.SaveLink(ctx, saved.Node(ctx), jobs.Name(), saved.Key(ctx), saved.Only(jobapi.ViewerMethods), saved.Only(jobapi.OutputMethods))
-	if err != nil {
-		return "", err
-	}
-	return j.Link, saved.StartWrite(ctx, saved.Recipe(j.JobState))
+// Share returns a link for viewers. It replaces an earlier one.
+func (j *job) Share(ctx context.Context) (string, error) {
+	link, grant := saved.Grant(ctx, "viewers", saved.Only(jobapi.ViewerMethods), saved.Only(jobapi.OutputMethods))
+	return link, saved.StartWrite(ctx, grant)
 }
 
-// Unshare revokes the link before it forgets it, so that a retry can finish after a crash.
+// Unshare revokes the link, and ends the streams that its holders are reading.
 func (j *job) Unshare(ctx context.Context) error {
-	if j.Link == "" {
-		return nil
-	}
-	if err := saved.RevokeLink(ctx, saved.Node(ctx), j.Link); err != nil {
-		return err
-	}
-	j.Link = ""
-	return saved.StartWrite(ctx, saved.Recipe(j.JobState))
-}
-
-// hostLinks keeps the store of links open until the node has stopped. Run it in a goroutine: if the database is shared, one node
-// at a time has the store, and the others wait in Open to take over.
-func hostLinks(node *vatwork.Node, shared saved.SharedDatabase) {
-	store, err := saved.Open(node.Context(), node, saved.Options{Shared: shared})
-	if err == nil {
-		<-node.Vat().Done()
-		err = store.Close()
-	}
-	if err != nil && !errors.Is(err, context.Canceled) {
-		node.Logger().Error("the store of links has failed", "err", err)
-	}
+	return saved.StartWrite(ctx, saved.RevokeGrant("viewers"))
 }
 
 // serveJobs hosts jobs, and gives the owner its own. Without a shared database, they are in the node's file.

@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/jobs/jobapi"
@@ -70,9 +69,6 @@ func run(ctx context.Context, dir string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	var links sync.WaitGroup
-	links.Go(func() { hostLinks(host, nil) })
-	defer links.Wait()
 	defer host.Close()
 	if err := serveJobs(ctx, host, nil, identity.ID()); err != nil {
 		return err

@@ -40,7 +40,6 @@ func simulate(t *testing.T, takes time.Duration, f func(t *testing.T, w world)) 
 		sim.Deploy("w2", serveWorker)
 		for _, name := range []string{"a", "b"} {
 			sim.Deploy(name, func(ctx context.Context, node *vatwork.Node) error {
-				go hostLinks(node, sim.Database(node))
 				return serveJobs(ctx, node, sim.Database(node), identity.ID())
 			})
 		}
@@ -149,7 +148,7 @@ func TestStreamResumesAtAnotherWorker(t *testing.T) {
 	}
 }
 
-// TestLinkSurvivesMovesUntilRevoked crashes each host once, so that the job and the store that keeps its links both fail over.
+// TestLinkSurvivesMovesUntilRevoked crashes each host once, so that the job and the guest both fail over.
 func TestLinkSurvivesMovesUntilRevoked(t *testing.T) {
 	simulate(t, 2*time.Minute, func(t *testing.T, w world) {
 		ctx := t.Context()
@@ -167,7 +166,7 @@ func TestLinkSurvivesMovesUntilRevoked(t *testing.T) {
 				if len(guest.done) > 0 {
 					t.Fatalf("the guest's stream has ended since %s crashed: %v", host, <-guest.done)
 				}
-				if time.Since(began) > 40*time.Second { // The store's takeover needs ten, and the client backs off meanwhile.
+				if time.Since(began) > 10*time.Second {
 					t.Fatalf("the guest's stream has stalled since %s crashed", host)
 				}
 			}

@@ -11,7 +11,7 @@ interface Job extends(Viewer) {
   # Has a worker read the text aloud. A job starts only once.
 
   share @1 () -> (link :Text);
-  # Returns a link that allows only Viewer and Output.
+  # Returns a link that allows only Viewer and Output, and revokes an earlier one.
 
   unshare @2 ();
   # Revokes that link.
@@ -20,7 +20,7 @@ interface Job extends(Viewer) {
 struct JobState {
   text @0 :Text;
   worker @1 :Text; # the name of the worker's node
-  link @2 :Text;
+  link @2 :Text; # unused
 }
 
 interface Worker {

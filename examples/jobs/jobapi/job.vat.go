@@ -67,7 +67,7 @@ func (x Job) Start(ctx context.Context, text string) error {
 	return ref.Run(c)
 }
 
-// Returns a link that allows only Viewer and Output.
+// Returns a link that allows only Viewer and Output, and revokes an earlier one.
 func (x Job) Share(ctx context.Context) (link string, err error) {
 	c := ref.Begin(ctx, x.Ref, &job_share, capnp.ObjectSize{}, 0)
 	r := c.Wait()
@@ -91,7 +91,7 @@ type JobServer interface {
 	ViewerServer
 	// Has a worker read the text aloud. A job starts only once.
 	Start(ctx context.Context, text string) error
-	// Returns a link that allows only Viewer and Output.
+	// Returns a link that allows only Viewer and Output, and revokes an earlier one.
 	Share(ctx context.Context) (link string, err error)
 	// Revokes that link.
 	Unshare(ctx context.Context) error
@@ -133,7 +133,8 @@ type JobState struct {
 	Text string
 	// the name of the worker's node
 	Worker string
-	Link   string
+	// unused
+	Link string
 }
 
 func (*JobState) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 3} }
