@@ -53,8 +53,8 @@ nav:
       - messages.md
       - feeds.md
       - indexes.md
+      - sharing.md
       - patterns.md
-      - saved-references.md
   - Build:
       - services.md
       - actors.md
