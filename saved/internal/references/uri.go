@@ -7,8 +7,8 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net"
-	"strings"
 	"slices"
+	"strings"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
