@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork/compiler/syntax"
 	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // repeat returns about size bytes of a pattern, in which %d counts from 0, and %+ is one more.
@@ -94,6 +95,9 @@ func hardInputs() []hardInput {
 func TestHardInputs(t *testing.T) {
 	for _, c := range hardInputs() {
 		t.Run(c.name, func(t *testing.T) {
+			if c.want == "" && c.name != "ordinary" || c.want == "steps" && c.name != "values that double" {
+				longtests.Extra(t) // These compile a megabyte, or use up all steps.
+			}
 			if _, err := compileText(header + c.text); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %.500v, want %q", err, c.want)
 			}

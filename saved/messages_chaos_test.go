@@ -21,7 +21,7 @@ import (
 // Some nodes have hooks or interceptors, and in half of the runs only a few messages fit into memory.
 func TestMessagesUnderChaos(t *testing.T) {
 	longtests.Slow(t)
-	longtests.QuickSeeds(t, 2)
+	longtests.QuickSeeds(t, 1)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		p := newPost(t, sim, nil)
 		r := sim.Rand()

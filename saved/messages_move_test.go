@@ -50,6 +50,9 @@ func TestBusyShardMoves(t *testing.T) {
 		"a hung one":  {3, 5 * second, func(flow, _ int) int { return flow }, true, false, 60 * second},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "long steps" || name == "new objects" {
+				longtests.Extra(t)
+			}
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 				over, end := context.WithCancel(t.Context())
 				defer end()

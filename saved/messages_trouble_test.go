@@ -44,7 +44,7 @@ func (p *post) fanOut(from, prefix, script string, n int) error {
 // TestStuckMessagesKeepInboxSmall alternates stuck and healthy messages in one channel.
 func TestStuckMessagesKeepInboxSmall(t *testing.T) {
 	longtests.Slow(t)
-	const rounds = 300
+	rounds := longtests.Pick(60, 300)
 	a, b := "filed/a", "filed/b"
 	for name, next := range map[string]func(round int) (stuck, healthy [2]string){
 		"a stuck receiver":           func(int) (_, _ [2]string) { return [2]string{a, b}, [2]string{a, neighborOf(b)} },
@@ -62,7 +62,7 @@ func TestStuckMessagesKeepInboxSmall(t *testing.T) {
 					p.check(p.tell(healthy[0], healthy[1], "add", 1))
 					time.Sleep(10 * time.Millisecond)
 				}
-				p.wantCents(healthy[1], rounds)
+				p.wantCents(healthy[1], int64(rounds))
 				p.check(s.offline(func(f *archive.Folder) error {
 					for row, err := range f.Snapshot(t.Context(), 0, database.Slots-1) {
 						if p.check(err); row.Key[0] == 'd' && len(row.Value) > 10*16 {

@@ -1,6 +1,7 @@
 package saved_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"flag"
@@ -34,7 +35,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("first", 1, "first seed of TestSim")
-	runs      = flag.Int("runs", 8, "runs of TestSim")
+	runs      = flag.Int("runs", 0, "runs of TestSim; 0: 2, or 8 in long tests")
 )
 
 // TestSim has nodes join, leave, crash, hang and lose their database, while durable objects are called. No acknowledged
@@ -45,7 +46,7 @@ var (
 // once. Its nodes are bare vats, because TestRulesMatter needs many short runs.
 func TestSim(t *testing.T) {
 	longtests.Slow(t)
-	for seed := *firstSeed; seed < *firstSeed+uint64(*runs); seed++ {
+	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*runs, longtests.Pick(2, 8))); seed++ {
 		if !t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runSim(t, seed, func(_ *testing.T, s *sim) { s.run() }) }) {
 			t.Fatalf("-first %d -runs 1 repeats it, more or less: the order of goroutines varies", seed)
 		}

@@ -19,7 +19,7 @@ func TestSplit(t *testing.T) { testSplit(t, 3, 1) }
 // TestScattered is like TestSplit, for seven nodes of eight that do not reach each other either. Gossip has not told them yet whom they have lost, and the
 // client has often asked only such nodes who has the slots.
 func TestScattered(t *testing.T) {
-	longtests.Slow(t)
+	longtests.Extra(t)
 	for range longtests.Pick(1, 5) {
 		testSplit(t, 8, 7)
 	}

@@ -1,6 +1,7 @@
 package saved_test
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -15,14 +16,14 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
-var takeovers = flag.Int("takeovers", 8, "nodes that TestTakeover kills")
+var takeovers = flag.Int("takeovers", 0, "nodes that TestTakeover kills; 0: 2, or 8 in long tests")
 
 // TestTakeover kills one of four nodes at a random time. 9 of 10 of its objects answer within two seconds of fake time, and all within three.
 func TestTakeover(t *testing.T) {
 	longtests.Slow(t)
 	var mu sync.Mutex
 	var all []time.Duration // until objects of the killed nodes answer
-	for seed := range uint64(*takeovers) {
+	for seed := range uint64(cmp.Or(*takeovers, longtests.Pick(2, 8))) {
 		runSim(t, seed, func(t *testing.T, s *sim) {
 			for range 4 {
 				s.join()

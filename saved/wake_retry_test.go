@@ -137,7 +137,7 @@ func TestWakeRetried(t *testing.T) {
 	const s, m = time.Second, time.Minute
 	keyed.ExactRetries = true
 	defer func() { keyed.ExactRetries = false }()
-	for _, c := range []struct {
+	for i, c := range []struct {
 		name    string
 		runs    [][]step
 		between []step
@@ -164,6 +164,9 @@ func TestWakeRetried(t *testing.T) {
 			"Write":  func(ctx context.Context, at time.Time) error { return Write(ctx, Wake(at)) },
 		} {
 			t.Run(c.name+"/"+call, func(t *testing.T) {
+				if (call == "Write") != (i%2 == 1) {
+					longtests.Extra(t)
+				}
 				synctest.Test(t, func(t *testing.T) {
 					db := open(t, t.TempDir()+"/objects.db")
 					defer db.Close()

@@ -18,6 +18,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
 
@@ -49,7 +50,7 @@ func TestClientAmongSilentConnections(t *testing.T) {
 		{"a first message", 1500, hello},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if racing { // The race detector makes cryptography and locks twenty times as slow.
+			if racing || !longtests.Enabled() { // The race detector makes cryptography and locks twenty times as slow.
 				tt.connections = 1100
 			}
 			// The handshakes of all strangers together may take long on a busy machine. They don't end by themselves, either.

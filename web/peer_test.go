@@ -207,6 +207,7 @@ func TestSlowPage(t *testing.T) {
 		if err := p.c.Write(ctx, websocket.MessageText, []byte(call)); err != nil {
 			return // The server has closed the connection.
 		}
+		time.Sleep(2 * time.Millisecond) // While the server closes, it reads and discards whatever arrives.
 	}
 	t.Error("the server keeps results for a page that does not read")
 }

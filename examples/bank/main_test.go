@@ -14,6 +14,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/bank/bankapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -70,6 +71,7 @@ func TestAPI(t *testing.T) {
 // TestChaos repeats each request until it is answered, while nodes and the database fail. The accounts and the ledger
 // count each one once.
 func TestChaos(t *testing.T) {
+	longtests.QuickSeeds(t, 2)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		deploy(sim, release2)
 		frontend := sim.Start("frontend")

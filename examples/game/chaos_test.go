@@ -8,12 +8,14 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/game/gameapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 )
 
 // TestChaos has each player race to the goal alone, while nodes crash and the network fails. Players who lose their
 // seat ask the lobby again. No move counts twice, and everybody wins in the end.
 func TestChaos(t *testing.T) {
+	longtests.QuickSeeds(t, 2)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		for _, name := range []string{"one", "two"} {
 			sim.Deploy(name, func(ctx context.Context, node *vatwork.Node) error {

@@ -12,6 +12,16 @@ import (
 	"github.com/vatwork/vatwork/internal/osutil"
 )
 
+// TestMain runs the program if the test starts this binary again. That is quicker than building it.
+func TestMain(m *testing.M) {
+	if os.Getenv("RUN_MAIN") != "" {
+		main()
+		return
+	}
+	os.Setenv("RUN_MAIN", "1")
+	m.Run()
+}
+
 // TestServiceAndClient runs both programs. The client starts first, and waits for the service. The
 // service exits successfully whenever it is stopped, even while it starts.
 func TestServiceAndClient(t *testing.T) {
@@ -20,25 +30,29 @@ func TestServiceAndClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(folder) })
-	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", folder, ".", "./client").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", folder, "./client").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	t.Setenv("XDG_CONFIG_HOME", folder)
 	t.Setenv("HOME", folder)
-	program := func(name string) *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), filepath.Join(folder, name))
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := func(path string) *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), path)
 		cmd.Dir, cmd.Stderr = folder, t.Output()
 		return cmd
 	}
 	greeted := make(chan string)
 	go func() {
-		out, err := program("client").Output()
+		out, err := program(filepath.Join(folder, "client")).Output()
 		if err != nil {
 			t.Errorf("client: %v", err)
 		}
 		greeted <- string(out)
 	}()
-	service := program("service")
+	service := program(self)
 	if err := service.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +71,7 @@ func TestServiceAndClient(t *testing.T) {
 	stop()
 
 	neighbour := silentNeighbour(t)
-	service = program("service")
+	service = program(self)
 	if err := service.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -8,12 +8,28 @@ import (
 	"testing"
 )
 
+// TestMain runs the program if the test starts this binary again. That is quicker than building it.
+func TestMain(m *testing.M) {
+	if os.Getenv("RUN_MAIN") != "" {
+		main()
+		return
+	}
+	os.Setenv("RUN_MAIN", "1")
+	m.Run()
+}
+
 // TestSettings configures the program with a flag, the environment and a file.
 func TestSettings(t *testing.T) {
 	folder := t.TempDir()
-	program, file := filepath.Join(folder, "greeter"), filepath.Join(folder, "greeter.toml")
-	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", program, ".").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
+	file := filepath.Join(folder, "greeter.toml")
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := func(args ...string) *exec.Cmd {
+		cmd := exec.Command(self, args...)
+		cmd.Args[0] = "greeter"
+		return cmd
 	}
 	if err := os.WriteFile(file, []byte("greeting = \"Good morning!\"\nlisten = \"127.0.0.1\"\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -21,12 +37,12 @@ func TestSettings(t *testing.T) {
 	t.Setenv("HOME", folder)
 	t.Setenv("XDG_CONFIG_HOME", folder)
 	t.Setenv("VATNODE_CONFIG", file)
-	out, err := exec.Command(program, "--check").CombinedOutput()
+	out, err := program("--check").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "greeter: --listen 127.0.0.1: ") {
 		t.Errorf("with a wrong address in the file: %v\n%s", err, out)
 	}
 	t.Setenv("VATNODE_LISTEN", "127.0.0.1:0")
-	if out, err := exec.Command(program, "--check", "--data", folder).CombinedOutput(); err != nil || string(out) != "ok\n" {
+	if out, err := program("--check", "--data", folder).CombinedOutput(); err != nil || string(out) != "ok\n" {
 		t.Errorf("with the right one in the environment: %v\n%s", err, out)
 	}
 }

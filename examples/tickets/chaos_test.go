@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/tickets/ticketapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -16,6 +17,7 @@ import (
 // TestChaos has two customers order each seat, while the host crashes and the network fails. One of them gets the
 // seat, and only that one pays.
 func TestChaos(t *testing.T) {
+	longtests.QuickSeeds(t, 2)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		var charged sync.Map
 		slowBank := bankFunc(func(_ context.Context, order string) error {

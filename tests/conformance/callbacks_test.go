@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
@@ -20,9 +21,10 @@ import (
 // through the nodes front, first and second to a worker, and all three crash while it runs. The caller has never been
 // connected to the last three.
 func TestDirectCallbacks(t *testing.T) {
-	for _, caller := range []string{"member", "client", "outsider"} {
-		for _, passed := range []string{"lookup", "find", "handed-off", "chain"} {
+	for i, caller := range []string{"member", "client", "outsider"} {
+		for k, passed := range []string{"lookup", "find", "handed-off", "chain"} {
 			t.Run(caller+","+passed, func(t *testing.T) {
+				longtests.Half(t, i, k)
 				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) { checkDirectCallbacks(t, sim, caller, passed) })
 			})
 		}

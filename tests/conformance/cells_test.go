@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // A set is a set of values, with one bit for each. A cell is a set with exactly one value of each dimension. A pattern is a
@@ -268,6 +270,7 @@ func product(pattern set) []set {
 
 // TestCoverHasAllPairs compares the generated cells with the whole product.
 func TestCoverHasAllPairs(t *testing.T) {
+	longtests.Extra(t)
 	partners := func(cells []set) map[set]set { // by guarantee and value
 		all := map[set]set{}
 		for _, cell := range cells {

@@ -78,7 +78,7 @@ func TestCanceledLookupsDontProlongStop(t *testing.T) {
 // second. Agreeing that all are idle takes several rounds, which must not wait that long.
 func TestJointStopEndsWithItsWork(t *testing.T) {
 	longtests.Slow(t)
-	for range 2 * attempts {
+	for range longtests.Pick(2, 2*attempts) {
 		simulate(t, kept|actor|balanced|held|call|method|remote|instrumented|longGrace|lengthy|allStop, false)
 	}
 }

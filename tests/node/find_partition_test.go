@@ -29,6 +29,9 @@ func TestMembersAgreeAfterAPartition(t *testing.T) {
 		"clock behind and restart": {skew: -time.Hour, secondRestarts: true, winner: "first"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "clock behind" {
+				longtests.Extra(t)
+			}
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 				ctx, third, first, second := t.Context(), sim.Start("third"), sim.Start("first"), sim.Start("second")
 				actor, err := vat.Spawn[greeting.Greeter](first.Vat(), greeting.GreeterMethods, func() greeting.GreeterServer { return saying("first") })

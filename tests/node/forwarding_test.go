@@ -34,9 +34,10 @@ func publish[C party.CapBla | party.BobAPI | ticker.Ticker](t *testing.T, node *
 
 // withoutBob runs f for a member and for a guest of Bob's node, and for each way to lose that node. f must call lose.
 func withoutBob(t *testing.T, f func(t *testing.T, carol, bob *vatwork.Node, alice vatwork.Finder, lose func())) {
-	for _, caller := range []string{"member", "guest"} {
-		for _, end := range []string{"crash", "stop"} {
+	for i, caller := range []string{"member", "guest"} {
+		for k, end := range []string{"crash", "stop"} {
 			t.Run(caller+"/"+end, func(t *testing.T) {
+				longtests.Half(t, i, k)
 				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 					carol, bob := sim.Start("carol"), sim.Start("bob")
 					var alice vatwork.Finder

@@ -144,9 +144,10 @@ func (r *rush) wantGoodput(capacity float64, d time.Duration) {
 // TestOverload overloads each kind of receiver. A timeout later, a burst that only just fits loses no call.
 func TestOverload(t *testing.T) {
 	longtests.Slow(t)
-	for _, kind := range []string{"plain", "actor", "pool", "durable"} {
-		for _, where := range []string{"local", "remote"} {
+	for i, kind := range []string{"plain", "actor", "pool", "durable"} {
+		for k, where := range []string{"local", "remote"} {
 			t.Run(kind+"/"+where, func(t *testing.T) {
+				longtests.Half(t, i, k)
 				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 					host := sim.Start("host", withMetricsPage)
 					caller, work := host, taking(20*time.Millisecond)
@@ -197,6 +198,9 @@ func TestOverloadWorkloads(t *testing.T) {
 		"distant caller": {times: []time.Duration{10 * ms}, delay: 50 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "mixed times" {
+				longtests.Extra(t)
+			}
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 				var mean time.Duration
 				for _, d := range c.times {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -89,6 +90,9 @@ func TestRevokeLinkDuringFailover(t *testing.T) {
 		"the database loses replies":   func(sim *nodetest.Simulation) { sim.BreakDatabase(nodetest.DatabaseLosesReplies); heal(sim) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			if !strings.HasSuffix(name, "crashes") && !strings.HasSuffix(name, "cut off") && !strings.HasSuffix(name, "replies") {
+				longtests.Extra(t)
+			}
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 				for _, name := range []string{"store", "standby"} {
 					sim.Deploy(name, func(_ context.Context, node *vatwork.Node) error {

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // unlucky is a package whose tests fail in their first runs. The environment says which, how often, and how. Each run of
@@ -85,6 +87,9 @@ func TestFailedByChance(t *testing.T) {
 		{"TestMain", "", "FAILURE=leak", [2]int{1, 1}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if c.name != "once" && c.name != "no process" {
+				longtests.Extra(t)
+			}
 			cmd := exec.Command(filepath.Join(repository(t), ".ci", "test"), ".", "-count=1")
 			if c.name == "time-out" {
 				cmd.Args = append(cmd.Args, "-timeout=2s")

@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -111,6 +112,9 @@ func TestStopLetsWorkCallBack(t *testing.T) {
 	} {
 		for hops := range 3 {
 			t.Run(fmt.Sprint(name, " after ", hops), func(t *testing.T) {
+				if hops == 1 {
+					longtests.Extra(t)
+				}
 				simulateStop(t, func(s stopTest) {
 					one, front := s.Start("one"), s.Start("front")
 					s.serve(one, "hop0", 0, nil)

@@ -33,9 +33,10 @@ func (p longPoll) Ended(ctx context.Context) (string, error) {
 // host has announced its answer to the caller, unless it can't reach the caller.
 func TestForwardedLongPollDoesntProlongStop(t *testing.T) {
 	longtests.Slow(t)
-	for _, route := range []string{"direct", "unreachable"} {
-		for _, stopping := range []string{"caller", "introducer", "host"} {
+	for i, route := range []string{"direct", "unreachable"} {
+		for k, stopping := range []string{"caller", "introducer", "host"} {
 			t.Run(route+"/"+stopping, func(t *testing.T) {
+				longtests.Half(t, i, k)
 				simulateStop(t, func(s stopTest) {
 					ctx, host := s.Context(), s.Start("host")
 					poll := longPoll{begun: make(chan struct{})}

@@ -2,6 +2,8 @@ package stop_test
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -218,9 +220,12 @@ func TestCallbackRoutes(t *testing.T) {
 		c.ServerInterceptors = []vat.ServerInterceptor{func(ctx context.Context, _ vat.ServerCall, next call) error { return next(ctx) }}
 	}
 	for _, routes := range []map[string]route{nameRoutes, savedRoutes, senderRoutes} {
-		for name, back := range routes {
-			t.Run(name, func(t *testing.T) { stopWithCallback(t, back, func(*vatwork.Config) {}) })
-			t.Run(name+" intercepted", func(t *testing.T) { stopWithCallback(t, back, intercept) })
+		for i, name := range slices.Sorted(maps.Keys(routes)) {
+			t.Run(name, func(t *testing.T) {
+				longtests.Half(t, i, 0)
+				stopWithCallback(t, routes[name], func(*vatwork.Config) {})
+			})
+			t.Run(name+" intercepted", func(t *testing.T) { longtests.Half(t, i, 1); stopWithCallback(t, routes[name], intercept) })
 		}
 	}
 }

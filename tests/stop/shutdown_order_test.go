@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -196,13 +197,14 @@ func TestStoppedActorsNameStaysRefused(t *testing.T) {
 // its own node. The message runs if the name has a host, or gets one. It is refused if the name still leads to a stopped actor.
 func TestGoroutineSendsToOwnName(t *testing.T) {
 	successors := map[string]time.Duration{"successor": 1500 * time.Millisecond, "late successor": 2500 * time.Millisecond} // The message is sent in between.
-	for _, host := range []string{"stopped actor", "stopped member", "plain object", "successor", "late successor"} {
+	for i, host := range []string{"stopped actor", "stopped member", "plain object", "successor", "late successor"} {
 		for _, hasShards := range []bool{false, true} {
 			if isStopped := strings.HasPrefix(host, "stopped"); host != "plain object" && isStopped != hasShards {
 				continue // Only a node with shards keeps its names while its actors stop.
 			}
-			for _, isFresh := range []bool{false, true} {
+			for k, isFresh := range []bool{false, true} {
 				t.Run(fmt.Sprint(host, " shards=", hasShards, " fresh=", isFresh), func(t *testing.T) {
+					longtests.Half(t, i, k)
 					simulateStop(t, func(s stopTest) {
 						ctx, one, two := s.Context(), s.Start("one"), s.Start("two")
 						if hasShards {

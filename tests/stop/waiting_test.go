@@ -57,8 +57,11 @@ func (r reporter) OnReminder(ctx context.Context, _ string) error { return r.run
 func TestOnlyRunningReminderFinishes(t *testing.T) {
 	longtests.Slow(t)
 	for _, reminders := range []int32{1, 6} {
-		for _, way := range []string{"database", "file", "successor", "Service.Close"} {
+		for i, way := range []string{"database", "file", "successor", "Service.Close"} {
 			t.Run(fmt.Sprint(reminders, " ", way), func(t *testing.T) {
+				if reminders == 1 && i > 0 {
+					longtests.Extra(t)
+				}
 				simulateStop(t, func(s stopTest) {
 					runs := new(tally)
 					var service *saved.Service

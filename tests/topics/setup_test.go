@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -46,9 +47,12 @@ func inOneWayScenesAt(t *testing.T, places []string, scenario func(s *scene)) {
 }
 
 func runScenes(t *testing.T, ways, places []string, scenario func(s *scene)) {
-	for _, way := range ways {
-		for _, place := range places {
+	for i, way := range ways {
+		for k, place := range places {
 			t.Run(way+"/"+place, func(t *testing.T) {
+				if len(ways) > 1 && len(places) > 1 {
+					longtests.Half(t, i, k)
+				}
 				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 					s := &scene{T: t, sim: sim, isOneWay: way != "Subscribe", place: place}
 					s.host = sim.Start("host", func(cfg *vatwork.Config) { cfg.Grace = grace })

@@ -21,7 +21,7 @@ import (
 // Unlike the campaign in tests/campaign, it has nodes compete for names, and chooses which pairs see each other. Gossip
 // rarely produces such views.
 func TestChaos(t *testing.T) {
-	for seed := range longtests.Pick[uint64](6, 200) {
+	for seed := range longtests.Pick[uint64](2, 200) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { sim.Run(t, seed, chaos) })
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -21,7 +22,7 @@ func TestReuse(t *testing.T) {
 	var callers sync.WaitGroup
 	for caller := range 100 {
 		callers.Go(func() {
-			for i := range 200 {
+			for i := range longtests.Pick(40, 200) {
 				name := fmt.Sprint(caller, " ", i)
 				ctx, cancel := context.WithCancel(t.Context())
 				cancels.Store(name, cancel)

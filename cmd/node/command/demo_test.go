@@ -127,7 +127,7 @@ func TestDemoRepeatable(t *testing.T) {
 		return told
 	}
 	first := tell()
-	for range 2 {
+	for range longtests.Pick(1, 2) {
 		if again := tell(); !slices.Equal(first, again) {
 			t.Errorf("first\n%s\nthen\n%s", strings.Join(first, "\n"), strings.Join(again, "\n"))
 		}

@@ -24,7 +24,7 @@ import (
 
 // TestCallExamples calls the objects of all examples that run until they are stopped.
 func TestCallExamples(t *testing.T) {
-	longtests.Slow(t)
+	longtests.Extra(t) // It builds two programs. TestWalkThrough has the same commands.
 	capnpbugs.SkipIfOff(t)
 	t.Parallel()
 	v := newVillage(t)

@@ -30,6 +30,24 @@ func Only(t testing.TB) {
 	}
 }
 
+// Extra skips t unless long tests are on or the command line selects tests with -run. It is for a further variant of
+// something that another quick test covers. Call it before the test starts anything.
+func Extra(t testing.TB) {
+	t.Helper()
+	if flag.Lookup("test.run").Value.String() == "" {
+		Only(t)
+	}
+}
+
+// Half calls Extra for every second case of a matrix, in a checkerboard pattern, so the quick tests still have each row
+// and each column. The arguments are the case's index in each dimension.
+func Half(t testing.TB, row, column int) {
+	t.Helper()
+	if (row+column)%2 == 1 {
+		Extra(t)
+	}
+}
+
 // Slow skips t under go test -short. Call it before the test starts anything.
 func Slow(t testing.TB) {
 	t.Helper()

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	runs   = flag.Uint64("runs", 100, "random runs for each kind of world")
+	runs   = flag.Uint64("runs", 30, "random runs for each kind of world")
 	first  = flag.Uint64("first", 1, "the seed of the first one")
 	acts   = flag.Int("acts", 30, "acts of the applications in each")
 	enough = flag.Int("stop", 5, "stop after so many failures")

@@ -7,6 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
@@ -16,7 +17,7 @@ import (
 func TestBootstrapsKept(t *testing.T) {
 	const times, batch = 1 << 17, 64
 	made := func() capnp.Client { return capnp.Client(testapi.Probe_ServerToClient(&target{})) }
-	for _, tt := range []struct {
+	for i, tt := range []struct {
 		name     string
 		isLevel1 bool
 		cfg      vat.Config
@@ -27,6 +28,7 @@ func TestBootstrapsKept(t *testing.T) {
 		{name: "one for each peer, level 1", isLevel1: true, cfg: vat.Config{BootstrapFor: func(transport.VatID) capnp.Client { return made() }}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			longtests.Half(t, i/2, i%2)
 			tt.cfg.Network = must(transport.ListenPlain("127.0.0.1:0", "carol", transport.Config{}))
 			carol := must(vat.New(tt.cfg))
 			defer carol.Close()
