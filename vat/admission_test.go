@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
@@ -168,6 +169,7 @@ func callNext(ctx context.Context, _ vat.ClientCall, next vat.Sender) (*capnp.An
 }
 
 func TestLimitIsSameOnEveryRoute(t *testing.T) {
+	longtests.Slow(t)
 	for size, want := range map[int]int{200: 1024, 1 << 20: 32} {
 		for _, route := range []string{"direct", "interceptor", "promise", "relay without a host"} {
 			inHall(t, func(h *hall) {
@@ -298,11 +300,13 @@ func (h *hall) runRing(size int, vats ...string) {
 
 // A long ring of slow actors goes on at once. If it unwound one actor at a time, the last senders would stall.
 func TestLongRingOfSenders(t *testing.T) {
+	longtests.Slow(t)
 	inHall(t, func(h *hall) { h.runRing(1500, "one") }, "one")
 }
 
 // Each step of a probe is a call here, because neighbors are in different vats.
 func TestRingSharesItsSearch(t *testing.T) {
+	longtests.Slow(t)
 	const size = 200
 	inHall(t, func(h *hall) {
 		h.runRing(size, "one", "two")

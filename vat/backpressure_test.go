@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -148,6 +149,7 @@ func TestMessagesWithinLowLimits(t *testing.T) {
 
 // A method may send to a receiver that is slow, but not to one that is stuck, whichever vat it is in.
 func TestSlowReceiverIsNotStuck(t *testing.T) {
+	longtests.Slow(t)
 	for _, from := range []string{"alice", "bob"} {
 		for _, each := range []time.Duration{100 * time.Millisecond, time.Hour} {
 			onStage(t, func(tr *troupe) {

@@ -68,6 +68,7 @@ const (
 
 // TestCoordinatorGetsAllReplies sends many times as many jobs as the mailboxes hold, from one turn of a coordinator.
 func TestCoordinatorGetsAllReplies(t *testing.T) {
+	longtests.Slow(t)
 	const jobs = 500
 	small := actors.Admission{Calls: 4}
 	type flood = func(context.Context) error
@@ -398,6 +399,7 @@ func TestStallRule(t *testing.T) {
 
 // A distant receiver gets far more than its limit in a round trip, unless that limit is below the default.
 func TestDistanceCostsNoThroughput(t *testing.T) {
+	longtests.Slow(t)
 	const roundTrip = 50 * time.Millisecond
 	for limit, messages := range map[int]int{0: 100_000, 500: 5000} {
 		inHall(t, func(h *hall) {

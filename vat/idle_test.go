@@ -7,6 +7,7 @@ import (
 
 	newgreeting "github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -43,6 +44,7 @@ func heapInUse() uint64 {
 // An idle object without a name takes less than 1.5 kB, including the user's instance and the first
 // reference, and no goroutine.
 func TestIdleObjectsAreCheap(t *testing.T) {
+	longtests.Slow(t)
 	t.Run("capnpc-go", func(t *testing.T) {
 		testIdle(t, func(v *vat.Vat) (greeting.Greeter, error) {
 			return vat.Spawn[greeting.Greeter](v, greeting.Greeter_Methods, func() greeting.Greeter_Server { return &simple{} })

@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -60,6 +61,7 @@ func (h *hall) wantCounts(m *meter.Meter, side meter.Side, method string, want m
 
 // Each call and each message counts once on each side, with its own outcome and duration, however it has traveled.
 func TestMeterCountsEveryOperation(t *testing.T) {
+	longtests.Slow(t)
 	work := updater(func(_ context.Context, n uint32) error {
 		if time.Sleep(time.Millisecond); n%10 == 7 {
 			return gameOver

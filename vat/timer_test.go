@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -203,6 +204,7 @@ func TestTimerCallsItsActor(t *testing.T) {
 // TestDoHasBackpressure fills the mailbox with functions. Do waits for an actor that makes progress, gives up on one that
 // is stuck, and loses nothing that it has accepted.
 func TestDoHasBackpressure(t *testing.T) {
+	longtests.Slow(t)
 	const limit = 1 << 16
 	onStage(t, func(tr *troupe) {
 		x := tr.mustSpawn(role{name: "x"})

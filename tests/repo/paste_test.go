@@ -142,7 +142,7 @@ func TestCommands(t *testing.T) {
 	t.Run("README.md", func(t *testing.T) { pasteAll(t, read(t, root, "README.md"), home, env) })
 	clone := filepath.Join(home, path.Base(module))
 	t.Run("vatgen init", func(t *testing.T) { followInit(t, read(t, root, "README.md"), clone, env) })
-	t.Run("vatgen init without a clone", func(t *testing.T) { initPublished(t, home, env) })
+	t.Run("vatgen init without a clone", func(t *testing.T) { initPublished(t, home, unoptimized(env)) })
 	for _, page := range documents(t) {
 		name, isInDocs := strings.CutPrefix(page, "docs/")
 		if !isInDocs {
@@ -157,6 +157,8 @@ func TestCommands(t *testing.T) {
 			cleanClone(t, clone, env)
 			if document := read(t, root, page); strings.Contains(document, "./cmd/vatgen init") {
 				pasteAll(t, document, clone, inWorkspace(clone, env))
+			} else if strings.Contains(document, "go get "+module) {
+				pasteAll(t, document, clone, unoptimized(env))
 			} else {
 				pasteAll(t, document, clone, env)
 			}
@@ -174,6 +176,17 @@ func cleanClone(t *testing.T, clone string, env []string) {
 // again, as a dependency.
 func inWorkspace(clone string, env []string) []string {
 	return append(slices.Clip(env), "GOWORK="+filepath.Join(clone, "go.work"))
+}
+
+// unoptimized shortens the build of the published module, which shares no compiled packages with the clone.
+func unoptimized(env []string) []string {
+	env = slices.Clone(env)
+	for i, setting := range env {
+		if strings.HasPrefix(setting, "GOFLAGS=") {
+			env[i] += " '-gcflags=" + module + "/...=-N -l -dwarf=false'"
+		}
+	}
+	return env
 }
 
 // mustPaste is pasteInto for commands that must succeed.
