@@ -2,18 +2,17 @@
 site_name: Vatwork
 site_description: An actor runtime for Go clusters, with durable objects
 site_url: https://vatwork.github.io/vatwork/
+repo_url: https://github.com/vatwork/vatwork
+repo_name: Source
+edit_uri: ""
 strict: true
 hooks: [.ci/site/hooks.py]
-
-extra:
-  # Links that leave docs lead here. With repo_url, each page would also query GitHub's API.
-  source: https://github.com/vatwork/vatwork/blob/main/
 
 theme:
   name: material
   custom_dir: .ci/site
   font: false # Otherwise they come from another host.
-  features: [navigation.sections, search.highlight]
+  features: [navigation.sections, search.highlight, toc.integrate] # One sidebar leaves room for long lines of code.
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default
@@ -59,7 +58,6 @@ nav:
       - services.md
       - actors.md
       - calls.md
-      - errors.md
       - streams.md
       - references.md
       - handoff.md
@@ -67,7 +65,6 @@ nav:
       - web.md
       - testing.md
       - schemas.md
-      - capnpc-go.md
       - interop.md
   - Operate:
       - production.md
@@ -76,9 +73,7 @@ nav:
       - access.md
       - security.md
       - telemetry.md
-      - overload.md
       - troubleshooting.md
-      - upgrades.md
       - backups.md
   - Look up:
       - commands.md
@@ -88,10 +83,10 @@ nav:
       - untagged.md
       - Go API: https://pkg.go.dev/github.com/vatwork/vatwork
   - Contribute:
-      - Source: https://github.com/vatwork/vatwork
       - contributing/internals.md
       - contributing/limits.md
       - contributing/costs.md
       - contributing/wire.md
+      - contributing/older-nodes.md
       - contributing/protocol-actors.md
       - contributing/handoff-messages.md

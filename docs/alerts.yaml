@@ -96,7 +96,7 @@ groups:
           severity: warning
         annotations:
           summary: "Calls of {{ $labels.rpc_method }} were refused, because a mailbox is full or another limit was reached."
-          runbook_url: https://github.com/vatwork/vatwork/blob/main/docs/overload.md
+          runbook_url: https://github.com/vatwork/vatwork/blob/main/docs/troubleshooting.md#overload
 
       - alert: VatworkCallsShed
         expr: increase(vatwork_mailbox_wait_seconds_count{error_type="shed"}[10m]) > 0
@@ -105,7 +105,7 @@ groups:
           severity: warning
         annotations:
           summary: "An overloaded receiver has shed calls of {{ $labels.rpc_method }}."
-          runbook_url: https://github.com/vatwork/vatwork/blob/main/docs/overload.md
+          runbook_url: https://github.com/vatwork/vatwork/blob/main/docs/troubleshooting.md#overload
 
       # In the next two, the "and" leaves out Vatwork's own methods, which don't start with a series for shed calls.
       - alert: VatworkCallsExpired
@@ -129,4 +129,4 @@ groups:
           severity: warning
         annotations:
           summary: "Calls of {{ $labels.rpc_method }} wait for {{ $value | humanizeDuration }} in their mailbox."
-          runbook_url: https://github.com/vatwork/vatwork/blob/main/docs/overload.md
+          runbook_url: https://github.com/vatwork/vatwork/blob/main/docs/troubleshooting.md#overload

@@ -11,7 +11,7 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// This file has what only programs with the code of capnpc-go need. docs/capnpc-go.md says how to mix it with that of vatgen.
+// This file has what only programs with the code of capnpc-go need. docs/interop.md says how to mix it with that of vatgen.
 
 // ToClient returns a client for the same object as x, for capnpc-go code:
 //

@@ -16,6 +16,12 @@ CODE_BLOCK = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
 # GitHub nests these blocks in a list item. MkDocs ends the list instead, or doesn't nest them.
 SHALLOW_BLOCK = re.compile(r"\n\n {2,3}\S.*|\n {2,3}(?:- |\d+\. |```).*")
 IMAGES = (".png", ".svg")
+END_OF_PAGE = "<!-- The site ends here"
+
+
+def on_files(files, config):
+    """Leaves out a page that only redirects the links of released alerting rules, which lead to GitHub."""
+    files.remove(files.get_file_from_path("overload.md"))
 
 
 def on_nav(nav, config, files):
@@ -25,9 +31,10 @@ def on_nav(nav, config, files):
 
 
 def on_page_markdown(markdown, page, config, files):
-    """Points links that leave docs at the repository, and copies such images into the site."""
+    """Cuts off what is only for GitHub, points links that leave docs at the repository, and copies such images into the site."""
     root = Path(config["docs_dir"]).parent
     directory = posixpath.dirname(page.file.src_uri)
+    markdown = markdown.partition(END_OF_PAGE)[0]
 
     for block in SHALLOW_BLOCK.findall(CODE_BLOCK.sub("", markdown)):
         log.warning(f"{page.file.src_uri}: indent this by four spaces: {block.strip()}")
@@ -42,7 +49,7 @@ def on_page_markdown(markdown, page, config, files):
             if files.get_file_from_path(path) is None:
                 files.append(File(path, str(root), config["site_dir"], config["use_directory_urls"]))
             return f"]({posixpath.relpath(path, directory or '.')})"
-        return f"]({config['extra']['source']}{path}{link[2] or ''})"
+        return f"]({config['repo_url']}/blob/main/{path}{link[2] or ''})"
 
     return UPWARD_LINK.sub(rewrite, markdown)
 

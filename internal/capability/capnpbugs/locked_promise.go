@@ -4,7 +4,7 @@ package capnpbugs
 // results arrive.
 //
 // Usually the program calls the field in between, and AllowRetake prevents the bug. Otherwise none of our code runs between the two takes, and
-// all that is left is to unlock the abandoned lock. Programs rely on that: docs/capnpc-go.md says that such results only arrive late.
+// all that is left is to unlock the abandoned lock. Programs rely on that: docs/interop.md says that such results only arrive late.
 //
 // No issue is known, and go-capnp's main branch has the bug, too. Delete this file when the case "cp != nil" of Future.Client unlocks.
 
