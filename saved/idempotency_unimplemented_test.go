@@ -29,7 +29,13 @@ func TestKeyAfterUnimplemented(t *testing.T) {
 			case text == "decide":
 				return 0, capnp.Unimplemented("booths don't do that")
 			}
-			return 0, fmt.Errorf("refund: %w", At[walletapi.Wallet](Node(ctx), "booth", "other").Refund(ctx, 1))
+			err := At[walletapi.Wallet](Node(ctx), "booth", "other").Refund(ctx, 1)
+			if text == "record" {
+				if err := b.count(ctx); err != nil {
+					return 0, err
+				}
+			}
+			return 0, fmt.Errorf("refund: %w", err)
 		}
 		for _, tt := range []struct {
 			key, text string
@@ -40,6 +46,7 @@ func TestKeyAfterUnimplemented(t *testing.T) {
 			{"b", "decide", boothAt(v.door, "b"), true},
 			{"c", "call", v.guest("c"), false},
 			{"d", "write", v.guest("d"), true},
+			{"e", "record", boothAt(v.door, "e"), true},
 		} {
 			isUpgraded = false
 			if _, err := tt.caller.Say(v.keyed("key"), tt.text); !exc.IsType(err, exc.Unimplemented) {
