@@ -330,6 +330,38 @@ func TestOutsidersKeyTravelsQualified(t *testing.T) {
 	}
 }
 
+// TestOutsidersKeyDropsNoSubscriber lets a guest's method publish more than the topic's backlog while its write is held.
+func TestOutsidersKeyDropsNoSubscriber(t *testing.T) {
+	const backlog, values = 10, 50
+	atVenue(t, ServeOptions{}, func(v *venue) {
+		var heard atomic.Int64
+		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
+			if text == "listen" {
+				b.news.Backlog = backlog
+				return 0, b.news.Subscribe(ctx, func(context.Context, string) error { heard.Add(1); return nil })
+			}
+			err := b.count(ctx)
+			for range values {
+				time.Sleep(100 * time.Millisecond)
+				b.news.Publish(text)
+			}
+			return b.Said, err
+		}
+		go boothAt(v.door, "a").Say(v.Context(), "listen")
+		time.Sleep(5 * time.Second)
+		guest := v.guest("a")
+		for range 2 {
+			if got, err := guest.Say(v.keyed("key"), ""); got != 1 || err != nil {
+				v.Errorf("Say() = %d, %v, want 1", got, err)
+			}
+		}
+		time.Sleep(time.Second)
+		if heard.Load() != values {
+			v.Errorf("the subscriber heard %d values, want %d", heard.Load(), values)
+		}
+	})
+}
+
 // The next two tests pull in opposite directions: an early commit loses the outcome, and a late one repeats an effect.
 
 // TestOutsidersRetryGetsOutcome lets a guest retry while the database loses replies. The changes of StartWrite are committed
