@@ -32,6 +32,8 @@ func TestUnknownValues(t *testing.T) {
 		refused("shape", `{"name":"x","star":`+v+`}`, `there is no field \"star\"`)
 		refused("shape", `{"point":null,"fill":{"pattern":`+v+`}}`, `there is no field \"pattern\"`)
 	}
+	refused("shape", `{"circle":2,"inside":null,"nmae":""}`, `there is no field \"nmae\" (did you mean name?)`) // The name would be "unnamed".
+	refused("shape", `{"name":"x","circle":2,"insdie":{"name":""}}`, `there is no field \"insdie\"`)
 }
 
 // TestDefaultMember passes unions without a member, which means the first one.
@@ -54,9 +56,9 @@ func TestEmptyFields(t *testing.T) {
 		for _, tt := range []struct{ method, arguments, want string }{
 			{"tree", `{"note":` + v + `,"children":[[{"note":` + v + `}]]}`, `{"children":[[{"children":[[]]}]]}`},
 			{"text", `1,` + v + `,` + v, `"x"`},
-			{"shape", `{"circle":2,"note":` + v + `},` + v, `"circle":2`},
-			{"shape", `{"point":null,"note":` + v + `}`, `"point":null`},
-			{"shape", `{"rectangle":{"depth":` + v + `},"star":["undefined"],"fill":{"pattern":["undefined"]}}`, `"rectangle":{"width":0`},
+			{"shape", `{"name":"x","inside":null,"circle":2,"note":` + v + `},` + v, `"circle":2`},
+			{"shape", `{"name":"x","inside":null,"point":null,"note":` + v + `}`, `"point":null`},
+			{"shape", `{"rectangle":{"width":0,"height":1,"depth":` + v + `},"star":["undefined"],"fill":{"pattern":["undefined"]}}`, `"rectangle":{"width":0`},
 		} {
 			if got := post(h, push(tt.method, tt.arguments), `["pull",1]`); !strings.HasPrefix(got, `["resolve",`) || !strings.Contains(got, tt.want) {
 				t.Errorf("%s(%s) = %s, want %s", tt.method, tt.arguments, got, tt.want)
