@@ -38,7 +38,6 @@ type archive struct {
 	begun  []uint32     // the items of Call
 	kept   api.Receiver // by Bounce
 	remind func(context.Context) error
-	news   vat.Topic[uint32] // of the file "feed"
 }
 
 type file struct {
