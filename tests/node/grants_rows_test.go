@@ -293,3 +293,25 @@ func TestKeyedRevocationWaitsAgain(t *testing.T) {
 		x.wantSilence()
 	})
 }
+
+// TestGrantRetriedInPartition restores and revokes a grant at a member that is cut off before it has learned where objects are.
+// vat.Retry outlasts that.
+func TestGrantRetriedInPartition(t *testing.T) {
+	inArchive(t, func(x *archive) {
+		ctx, kept, revoked := x.Context(), x.grant("ada"), x.grant("bob")
+		restorer, revoker := x.sim.Start("restorer"), x.sim.Start("revoker")
+		time.Sleep(2 * time.Second)
+		x.sim.Partition("restorer", "revoker")
+		time.AfterFunc(7*time.Second, x.sim.Heal)
+		var all sync.WaitGroup
+		all.Go(func() {
+			x.wantError("Restore", vat.Retry(ctx, func() error {
+				_, err := saved.Restore[api.Receiver](ctx, restorer, kept)
+				return err
+			}), nil)
+		})
+		x.wantError("RevokeLink", vat.Retry(ctx, func() error { return saved.RevokeLink(ctx, revoker, revoked) }), nil)
+		all.Wait()
+		x.want("the revoked link", x.live(revoked), saved.Gone)
+	}, "a")
+}

@@ -58,7 +58,7 @@ func (r *Router) RestoreGrant(ctx context.Context, token storeapi.GrantToken, ho
 		c = vat.ToClient(k.vat, object)
 		return nil
 	})
-	return c, explainOldHost(err)
+	return c, explainUnreached(ctx, err)
 }
 
 // RevokeGrant revokes a grant or a derived link.
@@ -71,7 +71,18 @@ func (r *Router) RevokeGrant(ctx context.Context, token storeapi.GrantToken) (fo
 		found, err = host.RevokeGrantLink(ctx, token.Bytes())
 		return err
 	})
-	return found, explainOldHost(err)
+	return found, explainUnreached(ctx, err)
+}
+
+// explainUnreached makes the error of a call with ctx disconnected if another attempt may reach the grant's node. That includes the
+// router's own timeouts, which vat.Retry would take for the caller's.
+func explainUnreached(ctx context.Context, err error) error {
+	deadline, hasDeadline := ctx.Deadline() // The vat may notice it before ctx does.
+	hasTime := ctx.Err() == nil && (!hasDeadline || time.Now().Before(deadline))
+	if hasTime && errors.Is(err, context.DeadlineExceeded) {
+		return exception.Disconnected("saved: the node of the grant's object doesn't answer: %v", err)
+	}
+	return explainOldHost(err)
 }
 
 // explainOldHost replaces the error of a node that doesn't know grants. They work again when the object moves, or the node is updated.
