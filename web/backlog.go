@@ -2,7 +2,9 @@ package web
 
 import (
 	"maps"
+	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,36 +13,70 @@ const (
 	backlogPoll     = 5 * time.Millisecond // the time between two checks of a backlog
 )
 
-// sendBacklog runs before a stop closes the session. It waits until the one-way messages that the page's objects have accepted so
-// far are in the outbox, or the page has left. It doesn't wait for later messages, which may never end, or for the page's answers.
-func (s *session) sendBacklog(left <-chan struct{}) {
+// sendBacklog runs before a stop closes the session. It waits until the page has received the one-way messages that its objects have
+// accepted so far, has stalled, or has left. It doesn't wait for later messages, which may never end.
+//
+// Writing them is not enough: socket buffers hold megabytes, which are lost if the page answers on a closed connection. Their answers
+// aren't needed, though, and may take much longer. So a ping follows the last message.
+func (s *session) sendBacklog(c *pageConn, left <-chan struct{}) {
 	s.mu.Lock()
 	all := slices.Collect(maps.Keys(s.callbacks))
 	s.mu.Unlock()
-	last := map[*callback]int64{} // When a later message has begun, this one has been sent.
+	last := map[*callback]int64{} // When a later message has begun, this one is in the outbox.
 	for _, x := range all {
 		if n := x.backlog.Len(); n > 0 {
 			last[x] = x.begun.Load() + int64(n)
 		}
 	}
-	for before, progressAt := int64(-1), time.Now(); len(last) > 0; {
+	progress := func() int64 { // A full socket accepts bytes only in large steps, but the page's answers keep arriving.
+		n := c.read.Load()
+		for _, x := range all {
+			n += min(x.begun.Load(), last[x])
+		}
+		return n
+	}
+	isQueued := func(x *callback) bool { return last[x] > 0 && x.begun.Load() <= last[x] && x.backlog.Len() > 0 }
+	if !awaitPage(left, progress, func() bool { return !slices.ContainsFunc(all, isQueued) }) {
 		select {
 		case <-left:
-			return
+		default:
+			for _, x := range all {
+				if isQueued(x) {
+					x.backlog.CountDropped(x.backlog.Len())
+				}
+			}
+		}
+		return
+	}
+
+	isAnswered := func() bool {
+		return !slices.ContainsFunc(all, func(x *callback) bool { return x.backlog.HasUnanswered() })
+	}
+	if isAnswered() {
+		return
+	}
+	var end atomic.Int64 // of the last message, in the connection's bytes
+	end.Store(math.MaxInt64)
+	s.outbox.afterWrite(func() {
+		end.Store(c.sent.Load())
+		c.ping()
+	})
+	awaitPage(left, progress, func() bool { return c.gotten.Load() >= end.Load() || isAnswered() })
+}
+
+// awaitPage polls isDone, and reports whether it became true. It gives up if the page leaves, or progress stays the same for backlogPatience.
+func awaitPage(left <-chan struct{}, progress func() int64, isDone func() bool) bool {
+	for before, progressAt := progress(), time.Now(); !isDone(); {
+		if now := progress(); now != before {
+			before, progressAt = now, time.Now()
+		} else if time.Since(progressAt) >= backlogPatience {
+			return false
+		}
+		select {
+		case <-left:
+			return false
 		case <-time.After(backlogPoll):
 		}
-		maps.DeleteFunc(last, func(x *callback, n int64) bool { return x.begun.Load() > n || x.backlog.Len() == 0 })
-		var begun int64
-		for x := range last {
-			begun += x.begun.Load()
-		}
-		if begun != before {
-			before, progressAt = begun, time.Now()
-		} else if time.Since(progressAt) >= backlogPatience {
-			break
-		}
 	}
-	for x := range last {
-		x.backlog.CountDropped(x.backlog.Len())
-	}
+	return true
 }

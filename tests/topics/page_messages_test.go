@@ -1,9 +1,12 @@
 package topics
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,8 +15,10 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/game/gameapi"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/tests/campaign/campaignapi"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/web"
 )
 
 // A burst is a method that sends its caller one-way messages of one size, without giving up its turn.
@@ -144,4 +149,91 @@ func TestWrittenMessagesLeaveRoomBetweenNodes(t *testing.T) {
 		}
 		s.wantDeadLetters(0)
 	})
+}
+
+// A viewer is a burst for callbacks whose interface also has a streaming method.
+type viewer struct{ campaignapi.DepotServer }
+
+func (viewer) Echo(ctx context.Context, to campaignapi.Receiver, _ string, _ uint32, _ []byte) error {
+	vat.Go(ctx)
+	for range 40 {
+		if err := to.Tell(vat.OneWay(ctx), "0"+strings.Repeat(" ", 32_000), 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Callbacks with streaming methods have large mailboxes, but their one-way messages don't fill the outbox of a page that pauses.
+func TestPausedPageKeepsConnection(t *testing.T) {
+	inOneWayScenesAt(t, places[3:], func(s *scene) {
+		thawed := make(chan struct{})
+		r := &reader{onRead: func() { <-thawed }, more: 4, limits: web.Limits{UnreadBytes: 4 << 20}}
+		s.must(vatwork.Publish(s.Context(), s.host, "views", campaignapi.NewDepot(viewer{})))
+		s.openPage(r, vatwork.Find[campaignapi.Depot](s.from, "views"), "echo", campaignapi.RegisterSchema)
+		time.Sleep(3 * time.Second)
+		close(thawed)
+		time.Sleep(time.Second)
+		s.wantValues(r, make([]uint32, 5*40))
+		s.wantDeadLetters(0)
+	})
+}
+
+// A slowLine buffers what the server writes, and passes on 20 kB a second. Closing it discards the rest, as a TCP reset does.
+type slowLine struct {
+	net.Conn
+	buffer chan []byte
+}
+
+func (s *scene) newSlowLine(c net.Conn) net.Conn {
+	l := slowLine{c, make(chan []byte, 1000)}
+	go func() {
+		for {
+			select {
+			case b := <-l.buffer:
+				if taking(time.Duration(len(b))*time.Second/20_000)(s.Context(), 0) == nil {
+					_, _ = c.Write(b)
+				}
+			case <-s.Context().Done():
+				return
+			}
+		}
+	}()
+	return l
+}
+
+func (l slowLine) Write(b []byte) (int, error) {
+	for part := range slices.Chunk(bytes.Clone(b), 4000) {
+		l.buffer <- part
+	}
+	return len(b), nil
+}
+
+// A stop waits until the messages that it has written have reached a page that makes progress. It waits neither for a page that
+// has stopped reading, nor for the answers of one that has received everything.
+func TestStopWaitsUntilPageHasReceived(t *testing.T) {
+	for _, page := range []string{"slow line", "frozen", "slow answers"} {
+		t.Run(page, func(t *testing.T) {
+			inOneWayScenesAt(t, places[3:], func(s *scene) {
+				b, r, most := &burst{count: 150, size: 1000}, &reader{line: s.newSlowLine}, 2*time.Second
+				switch page {
+				case "slow line":
+					most = 9 * time.Second
+				case "frozen":
+					r.onRead = func() { _ = taking(time.Hour)(s.Context(), 0) }
+				case "slow answers":
+					r.line, r.before = nil, taking(500*time.Millisecond)
+				}
+				s.must(vatwork.Publish(s.Context(), s.host, "match", gameapi.NewMatch(b)))
+				s.openPage(r, vatwork.Find[gameapi.Match](s.from, "match"), "spectate", gameapi.RegisterSchema)
+				time.Sleep(500 * time.Millisecond)
+				s.stopWebServer(most)
+				if page == "slow line" {
+					time.Sleep(time.Millisecond)
+					s.wantValues(r, countTo(150))
+				}
+				s.wantDeadLetters(0)
+			})
+		})
+	}
 }

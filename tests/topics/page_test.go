@@ -38,21 +38,23 @@ func (l pipeListener) Accept() (net.Conn, error) {
 func (l pipeListener) Close() error   { close(l); return nil }
 func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-func (l pipeListener) dial(context.Context, string, string) (net.Conn, error) {
-	near, far := net.Pipe()
-	l <- far
-	return near, nil
-}
-
 // openPage does what `await x[method](update)` does in a browser. The page gives r one value at a time. A text stands for
 // the number that it begins with.
 func (s *scene) openPage(r *reader, x ref.Object, method string, register func(*schemas.Registry)) {
-	handler, listener := web.NewHandler(s.from.(*vatwork.Node), web.Options{}), make(pipeListener)
+	handler, listener := web.NewHandler(s.from.(*vatwork.Node), web.Options{Limits: r.limits}), make(pipeListener)
 	s.must(web.Publish(handler, "x", x, register))
 	server := &http.Server{Handler: handler}
 	go func() { _ = server.Serve(listener) }()
 	ctx, cancel := context.WithCancel(s.Context())
-	client := &http.Client{Transport: &http.Transport{DialContext: listener.dial}}
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		near, far := net.Pipe()
+		if r.line != nil {
+			far = r.line(far)
+		}
+		listener <- far
+		return near, nil
+	}
+	client := &http.Client{Transport: &http.Transport{DialContext: dial}}
 	c, _, err := websocket.Dial(ctx, "ws://localhost/x", &websocket.DialOptions{HTTPClient: client})
 	s.must(err)
 	c.SetReadLimit(-1)
@@ -110,7 +112,9 @@ func (s *scene) openPage(r *reader, x ref.Object, method string, register func(*
 			}
 		}
 	}()
-	say(`["push",["pipeline",0,[%q],[["export",-1]]]]`, method)
+	for i := range 1 + r.more {
+		say(`["push",["pipeline",0,[%q],[["export",%d]]]]`, method, -1-i)
+	}
 	say(`["pull",1]`)
 }
 

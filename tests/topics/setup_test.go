@@ -3,6 +3,7 @@ package topics
 import (
 	"context"
 	"flag"
+	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/web"
 )
 
 func TestMain(m *testing.M) {
@@ -100,6 +102,11 @@ type reader struct {
 	cancel func()
 	vanish func() // closes its connection; nil for a local one
 	onRead func() // is called when a page has read a value from its connection; may be nil
+
+	// These are for pages:
+	limits web.Limits
+	more   int                     // further calls that the page makes, each with its own callback
+	line   func(net.Conn) net.Conn // wraps the server's end of the connection; may be nil
 
 	mu  sync.Mutex
 	got []uint32
