@@ -38,6 +38,9 @@ func (x *inspector) listGrants(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(all) == 0 && x.isAbsent(ctx) {
+		fmt.Fprintf(x.log, "vatnode: %q has no stored state: check the key\n", x.kind+"/"+x.key)
+	}
 	return printTable(x.query, all, "ID\tDERIVED FROM\t"+termsHeading, func(r savedReference) []string {
 		return append([]string{r.ID, cmp.Or(r.Origin, "-")}, r.termCells()...)
 	})
@@ -55,7 +58,7 @@ func (x *inspector) revokeGrant(ctx context.Context, id string) error {
 		found = found || isFound || err != nil // An attempt that fails may have revoked it.
 		return err
 	})
-	return orMissing(found, err, &notFound{fmt.Sprintf("%q has no grant %q", x.kind+"/"+x.key, id)})
+	return x.confirmRevoked(orMissing(found, err, &notFound{fmt.Sprintf("%q has no grant %q", x.kind+"/"+x.key, id)}))
 }
 
 // revokeGrantLink is "vatnode saved revoke" for the link of a grant.
@@ -67,5 +70,13 @@ func (q *query) revokeGrantLink(ctx context.Context, link string) error {
 	c, refusal := saved.Restore[capnp.Client](ctx, q, link)
 	c.Release()
 	err := vat.Retry(ctx, func() error { return saved.RevokeLink(ctx, q, link) })
-	return orMissing(!errors.Is(refusal, saved.Gone), err, &notFound{"the grant was already revoked, or has expired"})
+	return q.confirmRevoked(orMissing(!errors.Is(refusal, saved.Gone), err, &notFound{"the grant was already revoked, or has expired"}))
+}
+
+// confirmRevoked reports a revocation unless it has failed with err, and returns err.
+func (q *query) confirmRevoked(err error) error {
+	if err == nil {
+		fmt.Fprintln(q.log, "vatnode: revoked the link, and all that were derived from it")
+	}
+	return err
 }

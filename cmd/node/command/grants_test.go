@@ -89,12 +89,14 @@ func TestListAndRevokeGrants(t *testing.T) {
 
 	run(exitOK, "", "revoke", all[i].ID, "room/plans")
 	wantValid([]bool{true, false, true, true}, rooms...)
-	run(exitOK, "", "revoke", eves)
+	run(exitOK, "revoked the link", "revoke", eves)
 	run(exitOK, "", "revoke", `"two\nlines"`, "room/plans")
 	wantValid([]bool{true, false, false, false}, rooms...)
 	run(exitNotFound, "already revoked", "revoke", eves)
 	run(exitNotFound, `has no grant "bob"`, "revoke", "bob", "room/other")
-	run(exitOK, "", "revoke", "bob", "room/plans")
+	run(exitOK, "check the key", "list", "room/plnas")
+	run(exitFailed, "add its KIND/KEY", "revoke", "bob")
+	run(exitOK, "revoked the link", "revoke", "bob", "room/plans")
 	wantValid([]bool{false}, bobs)
 	if all := list(); len(all) > 0 {
 		t.Errorf("the list is %+v, want none", all)

@@ -277,7 +277,7 @@ func (q *query) noStore(ctx context.Context) error {
 		}
 	}
 	if len(hosts) == 0 {
-		return errors.New("no node of the cluster has a store of saved references")
+		return errors.New("no node of the cluster has a store of saved references: for the grants of a durable object, add its KIND/KEY")
 	}
 	return fmt.Errorf("this node has no store of saved references, but %s has: run the command on its machine, with its --data", strings.Join(hosts, " or "))
 }
