@@ -119,7 +119,7 @@ func (ps *Peers) Bootstrap(id rpc.VatID, addresses []string) graph.Destination {
 func (ps *Peers) EndSession(id rpc.VatID, reason string) {
 	ps.loop.Run(func() {
 		if p := ps.find(id); p != nil {
-			p.session.Abort(rpc.Disconnect("%s", reason))
+			p.session.AbortPrivately(reason)
 		}
 	})
 }

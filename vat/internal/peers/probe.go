@@ -1,8 +1,10 @@
 package peers
 
 import (
+	"errors"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -48,8 +50,8 @@ func (p *peer) endProbe() {
 		p.suspect(ended.reason)
 	case isSilent:
 		p.all.cfg.Core.Exceed("Probe")
-		p.session.Abort(rpc.Disconnect("%s, and %s has given no sign of life within %v: Limits.Probe",
-			ended.reason, p.name(), p.all.limits.Probe))
+		p.session.Abort(rpc.Disconnect("%s has given no sign of life within %v: Limits.Probe; %v",
+			p.name(), p.all.limits.Probe, errcode.Private(errors.New(ended.reason)))) // A cluster's reasons have addresses.
 	case ended.next != "":
 		p.suspect(ended.next)
 	}
