@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/robot/robotapi"
 	"github.com/vatwork/vatwork/internal/testutil/vaultapi"
+	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -53,6 +54,10 @@ func TestLink(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	usePageUntilRevoked(t, node, uri, store.Revoke)
+}
+
+func usePageUntilRevoked(t *testing.T, node *vatwork.Node, uri string, revoke func(context.Context, string) error) {
 	objects := web.NewHandler(node, web.Options{})
 	if err := publishLinks(objects, node); err != nil {
 		t.Fatal(err)
@@ -67,10 +72,26 @@ func TestLink(t *testing.T) {
 	p := peer{t, c}
 	p.want(`["resolve",1,7]`, `["push",["pipeline",0,["position"],[]]]`, `["pull",1]`)
 	p.want(string(vat.Forbidden), `["push",["pipeline",0,["move"],[1]]]`, `["pull",2]`)
-	if err := store.Revoke(t.Context(), uri); err != nil {
+	if err := revoke(t.Context(), uri); err != nil {
 		t.Fatal(err)
 	}
 	p.want("revoked", `["push",["pipeline",0,["position"],[]]]`, `["pull",3]`)
+}
+
+// TestGrant is like TestLink, for a grant. The page's connection is open when the grant is revoked.
+func TestGrant(t *testing.T) {
+	node := nodetest.New(t).Start("host")
+	_, err := saved.Serve(t.Context(), node, saved.ServeOptions{}, saved.KindOf("robot", walletapi.Scripted(robotapi.RobotMethods),
+		func(context.Context, robotapi.Recipe) (robotapi.RobotServer, error) { return parkedRobot{}, nil }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	issuer := &walletapi.Granter{T: t, At: node}
+	link, err := issuer.SaveKey(t.Context(), "robot", "1", saved.Only(robotapi.ViewMethods))
+	if err != nil {
+		t.Fatal(err)
+	}
+	usePageUntilRevoked(t, node, link, issuer.Revoke)
 }
 
 // A vault returns itself, with all its methods.
