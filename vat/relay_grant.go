@@ -2,6 +2,8 @@ package vat
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -12,7 +14,8 @@ import (
 // guardGrant adapts the membrane of a new relay to a durable object's grant.
 func (x *Relay) guardGrant(m *session.Membrane, g *capability.Grant) {
 	check, unused, loop := m.Check, m.Unused, x.vat.local.Loop
-	m.GatesCallbacks = true
+	start := time.Now()
+	m.GatesCallbacks, m.Clock = true, func() time.Duration { return time.Since(start) }
 	m.Check = func(c *session.Call, isCallback bool) error {
 		if err := check(c, isCallback); err != nil {
 			return err
@@ -21,7 +24,7 @@ func (x *Relay) guardGrant(m *session.Membrane, g *capability.Grant) {
 		if c.Object == x.object {
 			return nil
 		}
-		if err := g.CheckGate(); err != nil {
+		if err := g.CheckGate(isCallback); err != nil {
 			return fault.ExceptionOf(err)
 		}
 		if !isCallback { // A result may be the object itself, which must not begin the call after the revocation's commit.
@@ -40,5 +43,23 @@ func (x *Relay) guardGrant(m *session.Membrane, g *capability.Grant) {
 	g.HasCalls = func() (has bool) {
 		loop.Run(func() { has = m.HasCalls() })
 		return has
+	}
+	g.InTurn = loop.Run
+	g.LongestCall = func() (age time.Duration, exists bool) {
+		now, peers := m.Clock(), []*session.Session(nil)
+		for results, began := range m.Calls() {
+			w := engine.WorkOf(results)
+			if w.IsLongLived() {
+				continue
+			}
+			age, exists = max(age, now-began), true
+			if peer := w.PassedTo(); peer != nil && !slices.Contains(peers, peer) {
+				peers = append(peers, peer)
+			}
+		}
+		for _, peer := range peers {
+			x.vat.stop.FindLongLived(peer)
+		}
+		return age, exists
 	}
 }

@@ -1,6 +1,9 @@
 package capability
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // A Grant is the RelayConfig.Context of a relay for a durable object's grant. Such a relay also revokes the callbacks of its
 // holders without RelayConfig.Only, because a method may have passed them on to a topic that no cancellation reaches in time.
@@ -8,13 +11,19 @@ type Grant struct {
 	context.Context
 
 	// CheckGate is like RelayConfig.Check, only for calls on callbacks and results. They may reach no object that checks a lease.
-	CheckGate func() error
+	CheckGate func(isCallback bool) error
 	// Unused is called in a turn when the relay, its calls, and the references that have passed it are all gone. It must not block.
 	Unused func()
 
-	// The relay sets these. Both wait for a turn.
+	// The relay sets these. They wait for a turn.
 	Cut      func()      // revokes the calls and references at once, instead of a moment after Context has ended
 	HasCalls func() bool // reports whether any call is under way
+	InTurn   func(func())
+
+	// LongestCall returns the age of the holders' oldest call that is expected to end by itself, in whichever vat it runs. That
+	// excludes methods that have called vat.GoUntilShutdown. Other vats report those when asked, so poll LongestCall. The relay sets
+	// it, and it must be called with InTurn.
+	LongestCall func() (age time.Duration, exists bool)
 }
 
 type grantKey struct{}

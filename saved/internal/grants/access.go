@@ -167,7 +167,7 @@ func (t *Table) Open(ctx context.Context, token storeapi.GrantToken, holder tran
 		a.release()
 		return capnp.Client{}, err
 	}
-	g := &capability.Grant{Context: a, CheckGate: t.lease.Check, Unused: a.release}
+	g := &capability.Grant{Context: a, CheckGate: t.checkGate, Unused: a.release}
 	config := references.GrantRelayConfig(t.Vat, a.terms(),
 		func(ctx context.Context, terms storeapi.Terms) (string, error) {
 			return t.derive(ctx, token, holder, terms)

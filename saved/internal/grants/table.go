@@ -1,10 +1,9 @@
 package grants
 
 import (
-	"context"
 	"log/slog"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
@@ -31,6 +30,8 @@ type Table struct {
 	*Config
 	lease  *lease.Lease
 	writes *commit.SlotQueue
+
+	refusesResults atomic.Bool // see RefuseResults
 
 	mu        sync.Mutex // guards the fields below, and their objects. Nothing waits for the vat or the database while holding it.
 	objects   map[string]*object
@@ -92,35 +93,4 @@ func (o *object) accesses(rows ...storeapi.GrantRow) (all []*access) {
 		}
 	}
 	return all
-}
-
-// closePatience is how long a slot that moves waits for calls that have gone on from its grants to other objects. Some are
-// subscriptions, and all callers of the slot wait meanwhile.
-const closePatience = 200 * time.Millisecond
-
-// Close ends the use of all grants, because the slot's next owner can't revoke what has passed them here. Until ctx is done, it waits
-// for the nodes that have their calls.
-func (t *Table) Close(ctx context.Context) {
-	var open []*access
-	t.mu.Lock()
-	t.isClosed = true
-	for _, o := range t.objects {
-		open = append(open, withRelays(o.accesses())...)
-	}
-	t.mu.Unlock()
-	if len(open) == 0 {
-		return
-	}
-	ctx, end := lease.Bind(ctx, t.lease.Lost)
-	defer end(nil)
-	patience, cancel := context.WithTimeout(ctx, closePatience)
-	defer cancel()
-	for _, a := range open {
-		for a.grant.HasCalls() && clock.Sleep(patience, time.Millisecond) {
-		}
-	}
-	for _, a := range open {
-		a.end(lease.ErrElsewhere)
-	}
-	_ = awaitCanceled(ctx, open) // A node that doesn't answer cancels the calls when it loses its session.
 }

@@ -59,6 +59,7 @@ func (x *slot) serve() {
 		running, stop := context.WithCancelCause(context.Background())
 		x.shutdown.Store(&shutdown{vat.WithShutdown(context.Background(), running), running, stop})
 	}
+	x.grants.RefuseResults(false)
 	x.reopen(serving)
 }
 
@@ -174,11 +175,11 @@ func awaitShortCalls(ctx context.Context, all []*slot) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	// The turns come first. Later, they would also wait for calls that have arrived meanwhile.
-	if longestRun(all) > limit || !awaitTurns(ctx, all, func(*object) {}) {
+	if longestCall(all) > limit || !awaitTurns(ctx, all, func(*object) {}) {
 		return false
 	}
 	for pauses := pollPauses; ; {
-		longest := longestRun(all)
+		longest := longestCall(all)
 		if longest <= time.Since(began) {
 			return true
 		}
@@ -196,6 +197,22 @@ func longestRun(all []*slot) (longest time.Duration) {
 		}
 	}
 	return longest
+}
+
+// longestCall is like longestRun, and includes the calls that have gone on from the slots' grants to other objects.
+func longestCall(all []*slot) time.Duration {
+	longest := longestRun(all)
+	for _, x := range all {
+		age, _ := x.grants.LongestCall()
+		longest = max(longest, age)
+	}
+	return longest
+}
+
+// hasGrantCalls reports whether a move has to wait for calls through the slot's grants. At the end of a stop, it no longer does.
+func (x *slot) hasGrantCalls() bool {
+	_, has := x.grants.LongestCall()
+	return has && x.service.handover.Err() == nil
 }
 
 // dismissCallers asks the callers that a phase doesn't admit to leave, and reports whether they have. They first send the calls
@@ -223,10 +240,14 @@ func (s *Service) dismissCallers(ctx context.Context, to phase, all []*slot) boo
 func (s *Service) finishCalls(ctx context.Context, within time.Duration, all []*slot) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
+	for _, x := range all {
+		x.grants.RefuseResults(x.hasGrantCalls())
+	}
 	if !s.slots.MustLeave() && !awaitCalls(ctx, within, all) {
 		return false
 	}
 	for _, x := range all {
+		x.grants.RefuseResults(true)
 		x.shutdown.Load().begin(lease.ErrElsewhere)
 	}
 	for pauses := pollPauses; ; {
@@ -243,14 +264,14 @@ func (s *Service) finishCalls(ctx context.Context, within time.Duration, all []*
 	}
 }
 
-// awaitCalls reports whether, within the given time, there is a moment at which the slots' objects and their children have no
+// awaitCalls reports whether, within the given time, there is a moment at which the slots' grants, objects and their children have no
 // calls, except long-lived ones, and the callbacks that were queued before have had their turns. Those may make new calls.
 func awaitCalls(ctx context.Context, within time.Duration, all []*slot) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	for pauses := pollPauses; ; {
 		begun, isIdle := countCalls(all)
-		if isIdle && isStillIdle(all, begun) { // A message can move past a single scan.
+		if !slices.ContainsFunc(all, (*slot).hasGrantCalls) && isIdle && isStillIdle(all, begun) { // A message can move past a single scan.
 			return awaitTurns(ctx, all, func(*object) {})
 		}
 		if !pauses.Sleep(ctx) {

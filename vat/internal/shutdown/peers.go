@@ -115,19 +115,44 @@ func (q *Sequence) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
 		}
 		peer := p.of(s)
 		if !peer.isAsked && (!peer.isTold || peer.isStopping && isWaveOver || !peer.isStopping && (awaitsPeers || s.AwaitsResults())) {
-			q.askStatus(s, peer)
+			q.askStatus(s, peer, nil)
 		}
 	}
 	return false
 }
 
-const statusHasAccepted = 64 // a bit of the results
+// FindLongLived asks a peer which calls of this vat are long-lived, for Work.IsLongLived. It runs in a turn, and doesn't wait for the
+// answer. A stop asks by itself.
+func (q *Sequence) FindLongLived(s *session.Session) {
+	if q.hasBegun() || !s.TakesTokens() || q.peers.of(s).isAsked {
+		return
+	}
+	if content, params, err := wire.NewContent(capnp.ObjectSize{DataSize: 8}); err == nil {
+		params.SetBit(statusAsksOnward, true)
+		q.askStatus(s, q.peers.of(s), content)
+	}
+}
+
+const (
+	statusAsksOnward  = 0  // a bit of the parameters: a proxy asks the next vat, as it does for a stopping caller
+	statusHasAccepted = 64 // a bit of the results
+)
+
+func asksOnward(call *session.Call) bool {
+	content, ok := call.Content.(*wire.Content)
+	if !ok {
+		return false
+	}
+	params, _ := content.Message().Root()
+	return params.Struct().Bit(statusAsksOnward)
+}
 
 var statusSize = capnp.ObjectSize{DataSize: 16, PointerCount: 3}
 
-func (q *Sequence) askStatus(s *session.Session, peer *peerState) {
+// askStatus takes ownership of params, which may be nil.
+func (q *Sequence) askStatus(s *session.Session, peer *peerState, params *wire.Content) {
 	peer.isTold, peer.isAsked = q.hasBegun(), true
-	q.cfg.Driver.Put(s.StatusTarget(), rpc.DrainStatus, nil, func(results capnp.Struct, err error) turns.Task {
+	q.cfg.Driver.Put(s.StatusTarget(), rpc.DrainStatus, params, func(results capnp.Struct, err error) turns.Task {
 		count := results.Uint64(0) // After an error, the peer counts as idle.
 		peer.isAsked, peer.isStable, peer.count = false, count == peer.count && count != busy, count
 		peer.hasAccepted = results.Bit(statusHasAccepted)
@@ -155,6 +180,7 @@ func markEach(results capnp.Struct, field uint16, mark func(id uint32)) {
 func (q *Sequence) AnswerStatus(call *session.Call) {
 	isStopping := call.Caller.DrainToken() != nil
 	q.peers.of(call.From).isStopping = isStopping
+	goesOnward := (isStopping || asksOnward(call)) && !q.hasBegun()
 	var longLived, unbegun, finite []byte
 	if isStopping {
 		engine.ExcuseStalledPages(call.From)
@@ -170,8 +196,8 @@ func (q *Sequence) AnswerStatus(call *session.Call) {
 		case w.IsQueued() && c.DrainToken() != c.Caller.DrainToken():
 			unbegun = binary.LittleEndian.AppendUint32(unbegun, id)
 		}
-		if next := w.PassedTo(); isStopping && !q.hasBegun() && next != nil && next.TakesTokens() && !q.peers.of(next).isAsked {
-			q.askStatus(next, q.peers.of(next)) // This vat proxies the call, and will know by the next question.
+		if next := w.PassedTo(); goesOnward && next != nil && next.TakesTokens() && !q.peers.of(next).isAsked {
+			q.askStatus(next, q.peers.of(next), nil) // This vat proxies the call, and will know by the next question.
 		}
 	}
 	content, results, err := wire.NewContentFor(statusSize, len(longLived)+len(unbegun)+len(finite))

@@ -1,0 +1,88 @@
+package grants
+
+import (
+	"context"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/saved/internal/lease"
+)
+
+// Only a slot's owner can revoke its grants, so nothing that has passed them may outlast its ownership. That includes tail calls and
+// calls on results, which run in other objects. So a slot that moves treats them like its own methods: it waits for them, and cuts
+// only those that have called vat.GoUntilShutdown. Until then, it still serves revocations.
+
+// LongestCall returns the age of the oldest call through a grant that a move has to wait for, if there is one.
+func (t *Table) LongestCall() (age time.Duration, exists bool) {
+	all := t.all()
+	if len(all.open) > 0 {
+		all.open[0].grant.InTurn(func() {
+			for _, a := range all.open {
+				longest, has := a.grant.LongestCall()
+				age, exists = max(age, longest), exists || has
+			}
+		})
+	}
+	return age, exists || all.hasOperations
+}
+
+// uses is a snapshot of a table's accesses.
+type uses struct {
+	open          []*access // with relays
+	hasOperations bool      // such as saved.Save, which are no calls through a relay
+}
+
+func (t *Table) all() (all uses) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, o := range t.objects {
+		for _, a := range o.accesses() {
+			if a.relay == nil {
+				all.hasOperations = true
+			} else {
+				all.open = append(all.open, a)
+			}
+		}
+	}
+	return all
+}
+
+// RefuseResults sets whether new calls on the results of grants with Only are refused. Their callers can't hold them during a move,
+// so a busy holder would keep the slot from ever being idle.
+func (t *Table) RefuseResults(refuses bool) { t.refusesResults.Store(refuses) }
+
+// checkGate implements capability.Grant.CheckGate.
+func (t *Table) checkGate(isCallback bool) error {
+	if !isCallback && t.refusesResults.Load() {
+		return lease.ErrElsewhere
+	}
+	return t.lease.Check()
+}
+
+// closePatience is how long Close waits for the calls that are left, such as callbacks. Some are subscriptions, and all callers of
+// the slot wait meanwhile.
+const closePatience = 200 * time.Millisecond
+
+// Close ends the use of all grants, because the slot's next owner can't revoke what has passed them here. Until ctx is done, it waits
+// for the nodes that have their calls.
+func (t *Table) Close(ctx context.Context) {
+	t.mu.Lock()
+	t.isClosed = true
+	t.mu.Unlock()
+	open := t.all().open
+	if len(open) == 0 {
+		return
+	}
+	ctx, end := lease.Bind(ctx, t.lease.Lost)
+	defer end(nil)
+	patience, cancel := context.WithTimeout(ctx, closePatience)
+	defer cancel()
+	for _, a := range open {
+		for a.grant.HasCalls() && clock.Sleep(patience, time.Millisecond) {
+		}
+	}
+	for _, a := range open {
+		a.end(lease.ErrElsewhere)
+	}
+	_ = awaitCanceled(ctx, open) // A node that doesn't answer cancels the calls when it loses its session.
+}
