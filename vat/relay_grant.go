@@ -48,7 +48,7 @@ func (x *Relay) guardGrant(m *session.Membrane, g *capability.Grant) {
 	g.LongestCall = func() (age time.Duration, exists bool) {
 		now, peers := m.Clock(), []*session.Session(nil)
 		for results, began := range m.Calls() {
-			w := engine.WorkOf(results)
+			w := engine.WorkOf(results).BehindTailCalls()
 			if w.IsLongLived() {
 				continue
 			}

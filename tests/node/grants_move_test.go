@@ -181,12 +181,16 @@ func TestEndlessCallsLetGrantsMove(t *testing.T) {
 	for _, tt := range []struct {
 		next   string
 		isStop bool
-	}{{"clerk", false}, {"clerk", true}, {"forwarder", false}, {"proxy", false}} {
+	}{{"clerk", false}, {"clerk", true}, {"forwarder", false}, {"proxy", false}, {"interceptor", false}} {
 		t.Run(fmt.Sprint(tt), func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 				x := newOffice(t, sim, granter(t), tt.next)
 				if tt.next != "clerk" {
-					between := sim.Start("between")
+					between := sim.Start("between", func(c *vatwork.Config) {
+						if tt.next == "interceptor" {
+							c.ClientInterceptors = []vat.ClientInterceptor{passOn}
+						}
+					})
 					next := api.NewReceiver(agent{next: vatwork.Find[api.Receiver](between, "clerk")})
 					if tt.next == "proxy" { // Results return through a narrowed reference.
 						var err error

@@ -142,6 +142,19 @@ func (e *Engine) Sent() (all []Work) {
 // WorkOf finds the peer's call that r answers, in a turn. It sets only the field Results: the session knows the rest.
 func WorkOf(r *session.Response) Work { return Work{Results: r, at: placeOf(r)} }
 
+// BehindTailCalls returns the tail call that the method of a result of WorkOf waits for, as it does with an interceptor or a timeout.
+// It returns w if there is none, or w is long-lived.
+func (w Work) BehindTailCalls() Work {
+	for i := 0; i < session.MaxRelays && w.at.Call != nil && !w.IsLongLived(); i++ {
+		next := w.at.Call.Results.Delegated()
+		if next == nil {
+			break
+		}
+		w = WorkOf(next)
+	}
+	return w
+}
+
 // PageCalls returns the open calls that web pages have made through this vat, in a turn. It sets only Results, Page and Handle.
 func (e *Engine) PageCalls() (all []Work) {
 	for _, w := range e.Waiters() {

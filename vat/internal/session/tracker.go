@@ -77,6 +77,14 @@ func (r *Response) Delegate(call *Response) {
 	t.delegator, r.vat.delegates[r] = r, t
 }
 
+// Delegated returns the results that Delegate has recorded for r, or nil.
+func (r *Response) Delegated() *Response {
+	if t := r.vat.delegates[r]; t != nil {
+		return t.response
+	}
+	return nil
+}
+
 // followTracker is called when r is closed, before it releases its source and its question.
 func (r *Response) followTracker() {
 	if t := r.vat.tracked[r]; t != nil && t.response == r {

@@ -128,23 +128,23 @@ func (q *Sequence) FindLongLived(s *session.Session) {
 		return
 	}
 	if content, params, err := wire.NewContent(capnp.ObjectSize{DataSize: 8}); err == nil {
-		params.SetBit(statusAsksOnward, true)
+		params.SetBit(statusIsThorough, true)
 		q.askStatus(s, q.peers.of(s), content)
 	}
 }
 
 const (
-	statusAsksOnward  = 0  // a bit of the parameters: a proxy asks the next vat, as it does for a stopping caller
+	statusIsThorough  = 0  // a bit of the parameters: follow tail calls, and ask the next vat as for a stopping caller
 	statusHasAccepted = 64 // a bit of the results
 )
 
-func asksOnward(call *session.Call) bool {
+func asksThoroughly(call *session.Call) bool {
 	content, ok := call.Content.(*wire.Content)
 	if !ok {
 		return false
 	}
 	params, _ := content.Message().Root()
-	return params.Struct().Bit(statusAsksOnward)
+	return params.Struct().Bit(statusIsThorough)
 }
 
 var statusSize = capnp.ObjectSize{DataSize: 16, PointerCount: 3}
@@ -180,23 +180,26 @@ func markEach(results capnp.Struct, field uint16, mark func(id uint32)) {
 func (q *Sequence) AnswerStatus(call *session.Call) {
 	isStopping := call.Caller.DrainToken() != nil
 	q.peers.of(call.From).isStopping = isStopping
-	goesOnward := (isStopping || asksOnward(call)) && !q.hasBegun()
+	isThorough := asksThoroughly(call)
 	var longLived, unbegun, finite []byte
 	if isStopping {
 		engine.ExcuseStalledPages(call.From)
 	}
 	for id, r := range call.From.OpenAnswers() {
 		w, c := engine.WorkOf(r), r.Place().Call
+		if isThorough {
+			w = w.BehindTailCalls()
+		}
 		switch {
 		case w.IsLongLived():
 			longLived = binary.LittleEndian.AppendUint32(longLived, id)
 			if w.IsFinite() {
 				finite = binary.LittleEndian.AppendUint32(finite, id)
 			}
-		case w.IsQueued() && c.DrainToken() != c.Caller.DrainToken():
+		case !isThorough && w.IsQueued() && c.DrainToken() != c.Caller.DrainToken():
 			unbegun = binary.LittleEndian.AppendUint32(unbegun, id)
 		}
-		if next := w.PassedTo(); goesOnward && next != nil && next.TakesTokens() && !q.peers.of(next).isAsked {
+		if next := w.PassedTo(); (isStopping || isThorough) && !q.hasBegun() && next != nil && next.TakesTokens() && !q.peers.of(next).isAsked {
 			q.askStatus(next, q.peers.of(next), nil) // This vat proxies the call, and will know by the next question.
 		}
 	}
