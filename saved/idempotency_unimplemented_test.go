@@ -26,7 +26,10 @@ func TestKeyAfterUnimplemented(t *testing.T) {
 			switch {
 			case isUpgraded:
 				return 1, nil
-			case text == "decide":
+			case text == "ask":
+				_, err := boothAt(Node(ctx), "carrier").Say(ctx, "refuse")
+				return 0, err
+			case text == "decide", text == "refuse":
 				return 0, capnp.Unimplemented("booths don't do that")
 			}
 			err := At[walletapi.Wallet](Node(ctx), "booth", "other").Refund(ctx, 1)
@@ -47,6 +50,8 @@ func TestKeyAfterUnimplemented(t *testing.T) {
 			{"c", "call", v.guest("c"), false},
 			{"d", "write", v.guest("d"), true},
 			{"e", "record", boothAt(v.door, "e"), true},
+			{"f", "ask", boothAt(v.door, "f"), true},
+			{"g", "ask", v.guest("g"), true},
 		} {
 			isUpgraded = false
 			if _, err := tt.caller.Say(v.keyed("key"), tt.text); !exc.IsType(err, exc.Unimplemented) {
@@ -54,7 +59,7 @@ func TestKeyAfterUnimplemented(t *testing.T) {
 			}
 			isUpgraded = true
 			_, err := tt.caller.Say(v.keyed("key"), tt.text)
-			if tt.isFinal && (!exc.IsType(err, exc.Unimplemented) || v.ran(tt.key) != 1 || v.stored(tt.key) != "1") || !tt.isFinal && err != nil {
+			if tt.isFinal && (!exc.IsType(err, exc.Unimplemented) || v.ran(tt.key) != 1 || tt.text != "ask" && v.stored(tt.key) != "1") || !tt.isFinal && err != nil {
 				v.Errorf("%s: the retry = %v after %d runs, and the count is %s", tt.key, err, v.ran(tt.key), v.stored(tt.key))
 			}
 		}
