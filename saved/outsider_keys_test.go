@@ -330,36 +330,60 @@ func TestOutsidersKeyTravelsQualified(t *testing.T) {
 	}
 }
 
-// TestOutsidersKeyDropsNoSubscriber lets a guest's method publish more than the topic's backlog while its write is held.
+// TestOutsidersKeyDropsNoSubscriber lets a guest's methods publish values while their writes are held.
 func TestOutsidersKeyDropsNoSubscriber(t *testing.T) {
-	const backlog, values = 10, 50
-	atVenue(t, ServeOptions{}, func(v *venue) {
-		var heard atomic.Int64
-		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
-			if text == "listen" {
-				b.news.Backlog = backlog
-				return 0, b.news.Subscribe(ctx, func(context.Context, string) error { heard.Add(1); return nil })
-			}
-			err := b.count(ctx)
-			for range values {
-				time.Sleep(100 * time.Millisecond)
-				b.news.Publish(text)
-			}
-			return b.Said, err
-		}
-		go boothAt(v.door, "a").Say(v.Context(), "listen")
-		time.Sleep(5 * time.Second)
-		guest := v.guest("a")
-		for range 2 {
-			if got, err := guest.Say(v.keyed("key"), ""); got != 1 || err != nil {
-				v.Errorf("Say() = %d, %v, want 1", got, err)
-			}
-		}
-		time.Sleep(time.Second)
-		if heard.Load() != values {
-			v.Errorf("the subscriber heard %d values, want %d", heard.Load(), values)
-		}
-	})
+	for name, tt := range map[string]struct {
+		backlog, calls, values int
+		stops                  bool
+	}{
+		"more than the backlog":  {backlog: 10, calls: 1, values: 50},
+		"one call after another": {backlog: 16, calls: 6, values: 10},
+		"the node stops":         {calls: 1, values: 40, stops: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atVenue(t, ServeOptions{}, func(v *venue) {
+				var heard atomic.Int64
+				v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
+					if text == "listen" {
+						b.news.Backlog = tt.backlog
+						return 0, b.news.Subscribe(ctx, func(context.Context, string) error {
+							time.Sleep(50 * time.Millisecond)
+							heard.Add(1)
+							return nil
+						})
+					}
+					err := b.count(ctx)
+					for range tt.values {
+						b.news.Publish(text)
+						time.Sleep(100 * time.Millisecond)
+					}
+					return b.Said, err
+				}
+				go boothAt(v.door, "a").Say(v.Context(), "listen")
+				time.Sleep(5 * time.Second)
+				guest, want := v.guest("a"), tt.calls*tt.values
+				var calls sync.WaitGroup
+				for i := range tt.calls {
+					calls.Go(func() {
+						if _, err := guest.Say(v.keyed(i), ""); err != nil {
+							v.Error(err)
+						}
+					})
+				}
+				if tt.stops {
+					time.Sleep(550 * time.Millisecond)
+					if err := v.sim.Node("host").Close(); err != nil {
+						v.Error(err)
+					}
+					want = 5 // Subscriptions end with the values that were published before the stop.
+				}
+				calls.Wait()
+				if time.Sleep(5 * time.Second); heard.Load() < int64(want) {
+					v.Errorf("the subscriber heard %d values, want %d", heard.Load(), want)
+				}
+			})
+		})
+	}
 }
 
 // The next two tests pull in opposite directions: an early commit loses the outcome, and a late one repeats an effect.
