@@ -22,13 +22,16 @@ func TestBootstrapsKept(t *testing.T) {
 		isLevel1 bool
 		cfg      vat.Config
 	}{
-		{name: "one for all", cfg: vat.Config{Bootstrap: made()}},
+		{name: "one for all"},
 		{name: "one for each peer", cfg: vat.Config{BootstrapFor: func(transport.VatID) capnp.Client { return made() }}},
-		{name: "one for all, level 1", isLevel1: true, cfg: vat.Config{Bootstrap: made()}},
+		{name: "one for all, level 1", isLevel1: true},
 		{name: "one for each peer, level 1", isLevel1: true, cfg: vat.Config{BootstrapFor: func(transport.VatID) capnp.Client { return made() }}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			longtests.Half(t, i/2, i%2)
+			if tt.cfg.BootstrapFor == nil {
+				tt.cfg.Bootstrap = made()
+			}
 			tt.cfg.Network = must(transport.ListenPlain("127.0.0.1:0", "carol", transport.Config{}))
 			carol := must(vat.New(tt.cfg))
 			defer carol.Close()
