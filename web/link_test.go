@@ -23,7 +23,13 @@ import (
 // publishLinks serves the robot whose link is in the request's URL: /objects/robot?link=URI.
 func publishLinks(objects *web.Handler, node *vatwork.Node) error {
 	return web.PublishFor(objects, "robot", func(r *http.Request) (robotapi.Robot, error) {
-		return saved.Restore[robotapi.Robot](r.Context(), node, r.URL.Query().Get("link"))
+		link := r.URL.Query().Get("link")
+		robot, err := saved.Restore[robotapi.Robot](r.Context(), node, link)
+		if err != nil {
+			return robot, err
+		}
+		robot.Release()
+		return saved.Live[robotapi.Robot](node, link), nil
 	}, robotapi.RegisterSchema)
 }
 
