@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 )
 
 func TestMain(m *testing.M) {
@@ -35,6 +37,9 @@ func TestBenches(t *testing.T) {
 			rows, err := b.Run(t.Context(), Config{Rounds: 1, For: time.Millisecond, Many: 2_000, Progress: &progress})
 			if err != nil {
 				t.Fatalf("%v\n%s", err, &progress)
+			}
+			if len(rows) == 0 && strings.Contains(progress.String(), pg.ErrMissing.Error()) {
+				t.Skip(pg.ErrMissing)
 			}
 			if len(rows) == 0 || !strings.Contains(progress.String(), "round 1 of 1") {
 				t.Fatalf("%d rows; progress: %s", len(rows), &progress)
