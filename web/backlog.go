@@ -22,20 +22,20 @@ func (s *session) sendBacklog(c *pageConn, left <-chan struct{}) {
 	s.mu.Lock()
 	all := slices.Collect(maps.Keys(s.callbacks))
 	s.mu.Unlock()
-	last := map[*callback]int64{} // When a later message has begun, this one is in the outbox.
 	for _, x := range all {
-		if n := x.backlog.Len(); n > 0 {
-			last[x] = x.begun.Load() + int64(n)
-		}
+		n := x.backlog.Len() // first, so that a message that begins meanwhile isn't missed
+		x.last.Store(x.begun.Load() + int64(n))
 	}
+	close(s.flushing)
 	progress := func() int64 { // A full socket accepts bytes only in large steps, but the page's answers keep arriving.
 		n := c.read.Load()
 		for _, x := range all {
-			n += min(x.begun.Load(), last[x])
+			n += min(x.begun.Load(), x.last.Load())
 		}
 		return n
 	}
-	isQueued := func(x *callback) bool { return last[x] > 0 && x.begun.Load() <= last[x] && x.backlog.Len() > 0 }
+	// When a later message has begun, the last one is in the outbox.
+	isQueued := func(x *callback) bool { return x.begun.Load() <= x.last.Load() && x.backlog.Len() > 0 }
 	if !awaitPage(left, progress, func() bool { return !slices.ContainsFunc(all, isQueued) }) {
 		select {
 		case <-left:
@@ -50,7 +50,7 @@ func (s *session) sendBacklog(c *pageConn, left <-chan struct{}) {
 	}
 
 	isAnswered := func() bool {
-		return !slices.ContainsFunc(all, func(x *callback) bool { return x.backlog.HasUnanswered() })
+		return !slices.ContainsFunc(all, func(x *callback) bool { return x.awaited.Load() > 0 })
 	}
 	if isAnswered() {
 		return

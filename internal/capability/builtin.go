@@ -92,25 +92,3 @@ func (r LimitResults) Write(s capnp.Struct) {
 	s.SetUint64(8, r.Bytes)
 	s.SetUint32(16, r.Begun)
 }
-
-// WrittenMethod is the ordinal of Serving.written. An object of a web page answers it when the earlier messages have been written
-// to the page, and any other at once.
-const WrittenMethod = 2
-
-// WrittenResults are the results of Serving.written. Other objects and earlier releases answer false for both.
-type WrittenResults struct {
-	IsWritten   bool // The earlier one-way messages no longer count toward the mailbox's limit in bytes.
-	IsUncounted bool // The call came straight from its caller, whose Limits.CallBytes don't count the large ones either.
-}
-
-// WrittenResultsSize is the size of the struct that WrittenResults.Write needs.
-var WrittenResultsSize = capnp.ObjectSize{DataSize: 8}
-
-// ReadWritten decodes the results of Serving.written. They are zero if s is invalid.
-func ReadWritten(s capnp.Struct) WrittenResults { return WrittenResults{s.Bit(0), s.Bit(1)} }
-
-// Write encodes r.
-func (r WrittenResults) Write(s capnp.Struct) {
-	s.SetBit(0, r.IsWritten)
-	s.SetBit(1, r.IsUncounted)
-}

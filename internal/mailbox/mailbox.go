@@ -268,16 +268,6 @@ func (m *Mailbox) Detach(x *Entry) {
 	}
 }
 
-// Shrink lets x, a detached message, count for at most so many bytes.
-func (m *Mailbox) Shrink(x *Entry, bytes int) {
-	m.messages.mu.Lock()
-	defer m.messages.mu.Unlock()
-	if freed := int(x.Bytes) - bytes; x.place == detached && x.Kind == Message && freed > 0 {
-		x.Bytes = uint32(bytes)
-		m.messages.giveLocked(Amount{Bytes: freed})
-	}
-}
-
 // Leave is for a goroutine that can't go on with its run. If it returns true, another one must call Next.
 func (m *Mailbox) Leave() (mustRun bool) {
 	m.messages.mu.Lock()

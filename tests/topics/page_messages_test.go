@@ -15,10 +15,8 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/game/gameapi"
 	"github.com/vatwork/vatwork/internal/mailbox"
-	"github.com/vatwork/vatwork/tests/campaign/campaignapi"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/web"
 )
 
 // A burst is a method that sends its caller one-way messages of one size, without giving up its turn.
@@ -60,34 +58,26 @@ func forEachBurst(t *testing.T, scenario func(s *scene, b *burst, open func(*rea
 	}
 }
 
-func liveBytes() int {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.GC() // for pools
-	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc)
-}
+// pageWindow is how many one-way messages a page gets before it answers one.
+const pageWindow = 128
 
-// A page gets a burst without answering any of it. So the burst doesn't wait for round trips, or for a callback that awaits a call
-// on its sender. The unanswered messages hold neither goroutines nor their values.
-func TestPageGetsBurstBeforeAnswering(t *testing.T) {
-	forEachBurst(t, func(s *scene, b *burst, open func(*reader)) {
+// A method finishes a burst although the page answers none of it, as when its handlers await calls on the sender. But the page doesn't
+// run all of those handlers at once, because their calls and results would exceed its limits.
+func TestBurstWaitsInMailboxOfPage(t *testing.T) {
+	inOneWayScenesAt(t, places[3:], func(s *scene) {
 		var read atomic.Int64
-		answer := make(chan struct{})
+		b, answer := &burst{count: 1000, size: 100}, make(chan struct{})
 		r := &reader{onRead: func() { read.Add(1) }, before: func(context.Context, uint32) error { <-answer; return nil }}
-		goroutines, bytes := runtime.NumGoroutine(), liveBytes()
-		open(r)
-		if n := read.Load(); n != int64(b.count) {
-			s.Errorf("the page has read %d of %d values", n, b.count)
-		}
-		goroutines, bytes = runtime.NumGoroutine()-goroutines, liveBytes()-bytes
-		if goroutines > 40 || bytes > 2<<20+b.size+b.count*4000 {
-			s.Errorf("the page takes %d goroutines and %d bytes", goroutines, bytes)
+		s.must(vatwork.Publish(s.Context(), s.host, "match", gameapi.NewMatch(b)))
+		s.openPage(r, vatwork.Find[gameapi.Match](s.from, "match"), "spectate", gameapi.RegisterSchema)
+		time.Sleep(time.Second)
+		if sent, n := b.sent.Load(), read.Load(); sent != 1000 || n != pageWindow {
+			s.Errorf("%d values were sent, and the page has read %d; want 1000 and %d", sent, n, pageWindow)
 		}
 		close(answer)
 		s.must(r.wait())
 		time.Sleep(time.Second)
-		s.wantValues(r, countTo(uint32(b.count)))
+		s.wantValues(r, countTo(1000))
 		s.wantDeadLetters(0)
 	})
 }
@@ -122,7 +112,7 @@ func TestFrozenPageHoldsFewMessages(t *testing.T) {
 		before := runtime.NumGoroutine()
 		publish(topic, values)
 		time.Sleep(time.Second)
-		if more, n := runtime.NumGoroutine()-before, read.Load(); more > 20 || n != mailbox.DefaultCalls {
+		if more, n := runtime.NumGoroutine()-before, read.Load(); more > 2*pageWindow+20 || n != pageWindow {
 			s.Errorf("the pages take %d goroutines, and one has read %d values", more, n)
 		}
 		close(thawed)
@@ -131,51 +121,6 @@ func TestFrozenPageHoldsFewMessages(t *testing.T) {
 			s.must(r.wait())
 			s.wantValues(r, values)
 		}
-	})
-}
-
-// Written messages don't count toward the limits between two nodes, so a frozen page can't use those up.
-func TestWrittenMessagesLeaveRoomBetweenNodes(t *testing.T) {
-	inOneWayScenesAt(t, places[:1], func(s *scene) {
-		limit := func(cfg *vatwork.Config) { cfg.Limits.CallBytes = 2 << 20 }
-		s.host, s.from = s.sim.Start("small-host", limit), s.sim.Start("small-front", limit)
-		var read atomic.Int64
-		b, r := &burst{count: 60, size: 100_000}, &reader{before: taking(time.Hour), onRead: func() { read.Add(1) }}
-		s.must(vatwork.Publish(s.Context(), s.host, "match", gameapi.NewMatch(b)))
-		s.openPage(r, vatwork.Find[gameapi.Match](s.from, "match"), "spectate", gameapi.RegisterSchema)
-		time.Sleep(time.Second)
-		if n := read.Load(); n != int64(b.count) {
-			s.Errorf("the page has read %d of %d values", n, b.count)
-		}
-		s.wantDeadLetters(0)
-	})
-}
-
-// A viewer is a burst for callbacks whose interface also has a streaming method.
-type viewer struct{ campaignapi.DepotServer }
-
-func (viewer) Echo(ctx context.Context, to campaignapi.Receiver, _ string, _ uint32, _ []byte) error {
-	vat.Go(ctx)
-	for range 40 {
-		if err := to.Tell(vat.OneWay(ctx), "0"+strings.Repeat(" ", 32_000), 0); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Callbacks with streaming methods have large mailboxes, but their one-way messages don't fill the outbox of a page that pauses.
-func TestPausedPageKeepsConnection(t *testing.T) {
-	inOneWayScenesAt(t, places[3:], func(s *scene) {
-		thawed := make(chan struct{})
-		r := &reader{onRead: func() { <-thawed }, more: 4, limits: web.Limits{UnreadBytes: 4 << 20}}
-		s.must(vatwork.Publish(s.Context(), s.host, "views", campaignapi.NewDepot(viewer{})))
-		s.openPage(r, vatwork.Find[campaignapi.Depot](s.from, "views"), "echo", campaignapi.RegisterSchema)
-		time.Sleep(3 * time.Second)
-		close(thawed)
-		time.Sleep(time.Second)
-		s.wantValues(r, make([]uint32, 5*40))
-		s.wantDeadLetters(0)
 	})
 }
 

@@ -41,7 +41,7 @@ func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 // openPage does what `await x[method](update)` does in a browser. The page gives r one value at a time. A text stands for
 // the number that it begins with.
 func (s *scene) openPage(r *reader, x ref.Object, method string, register func(*schemas.Registry)) {
-	handler, listener := web.NewHandler(s.from.(*vatwork.Node), web.Options{Limits: r.limits}), make(pipeListener)
+	handler, listener := web.NewHandler(s.from.(*vatwork.Node), web.Options{}), make(pipeListener)
 	s.must(web.Publish(handler, "x", x, register))
 	server := &http.Server{Handler: handler}
 	go func() { _ = server.Serve(listener) }()
@@ -112,9 +112,7 @@ func (s *scene) openPage(r *reader, x ref.Object, method string, register func(*
 			}
 		}
 	}()
-	for i := range 1 + r.more {
-		say(`["push",["pipeline",0,[%q],[["export",%d]]]]`, method, -1-i)
-	}
+	say(`["push",["pipeline",0,[%q],[["export",-1]]]]`, method)
 	say(`["pull",1]`)
 }
 
@@ -205,7 +203,7 @@ func TestStopWithFrozenPage(t *testing.T) {
 				s.openPage(r, narrowIf(s, isNarrowed, vatwork.Find[ticker.Ticker](s.from, "prices")), "subscribe", ticker.RegisterSchema)
 				time.Sleep(time.Second)
 				for range 2 { // The later ones travel in a batch.
-					publish(topic, countTo(10))
+					publish(topic, countTo(2*pageWindow))
 					time.Sleep(time.Second)
 				}
 				if stopsHost {

@@ -15,7 +15,6 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/web"
 )
 
 func TestMain(m *testing.M) {
@@ -103,10 +102,7 @@ type reader struct {
 	vanish func() // closes its connection; nil for a local one
 	onRead func() // is called when a page has read a value from its connection; may be nil
 
-	// These are for pages:
-	limits web.Limits
-	more   int                     // further calls that the page makes, each with its own callback
-	line   func(net.Conn) net.Conn // wraps the server's end of the connection; may be nil
+	line func(net.Conn) net.Conn // wraps the server's end of a page's connection; may be nil
 
 	mu  sync.Mutex
 	got []uint32

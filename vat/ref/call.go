@@ -95,7 +95,7 @@ func Later(c *Call, read func(Reader)) (wait func() error) {
 func New(methods []Method, x any) Ref {
 	r := engine.NewObject(methods, x)
 	if page, ok := x.(capability.PageObject); ok {
-		page.BelongsToPage(engine.PassToPage(r, page))
+		page.BelongsToPage(engine.PassToPage(r))
 	}
 	return newRef(r)
 }

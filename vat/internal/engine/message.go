@@ -152,8 +152,8 @@ func (s *series) moveTo(f *frame) {
 		return
 	}
 	f.sentAt, f.isTallied = time.Duration(header.Interface), s.tally != nil
-	if len(s.messages) == 0 {
-		s.messages = nil // A tally or a page may keep s for long.
+	if f.isTallied && len(s.messages) == 0 {
+		s.messages = nil // The tally may keep s for long.
 	}
 	if s.notes != nil {
 		s.notes.take(&f.note)
@@ -284,7 +284,7 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 		} else if err == nil {
 			err = meteredMethod{&f.Incoming}.measure(x, counter, run, &now)
 		}
-		if err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil || u.tally.isUnwanted() || u.binding.isPage {
+		if err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil || u.tally.isUnwanted() {
 			return err
 		}
 		u.report(now, nil)

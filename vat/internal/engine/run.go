@@ -195,11 +195,6 @@ func (m *Incoming) run(now time.Duration) (answer turns.Event, isNext bool) {
 	}()
 	err := m.runMethod(now)
 	hasReturned = true
-	if m.binding.isPage {
-		if isNext, outlasts := (pageMessage{m}).outlast(err); outlasts {
-			return nil, isNext
-		}
-	}
 	if err != nil && m.job.Load().takeBack() {
 		return nil, true
 	}

@@ -62,7 +62,7 @@ type drain struct {
 
 func init() {
 	watch := rpc.Method{Interface: capability.Watched.ID()} // To a watcher, a refusal would be a loss.
-	for _, m := range []rpc.Method{watch, rpc.DrainStatus, flow.AskLimit, flow.AskWritten} {
+	for _, m := range []rpc.Method{watch, rpc.DrainStatus, flow.AskLimit} {
 		stop.DeclareID(stop.Background, m.Interface, m.Ordinal)
 	}
 }

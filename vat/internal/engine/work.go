@@ -128,7 +128,7 @@ func (e *Engine) Sent() (all []Work) {
 	for _, work := range e.outgoing.Running() {
 		p := work.(*parcel)
 		w := Work{Kind: KindStreamItem, Class: session.ClassOf(p.call.local.Method, p.call.local.Caller), parcel: p}
-		if p.charge.IsOneWay {
+		if p.call.mode == posted {
 			w.Kind = KindMessage
 		}
 		if p.charge.HasEntered() {

@@ -17,17 +17,13 @@ type Charge struct {
 	Trunk *Trunk // whose credit the sender has taken, or nil
 	Cost  int    // bytes of that credit
 
-	IsOneWay bool // and no stream item
-	Refs     int  // in the parameters
-
 	Slot uint8 // of the member of a group that Enter has chosen, or 0
 
-	spare     int  // part of Cost that Extend has taken in advance
-	seat      seat // in the receiver's lane
-	bond      seat // in a shared lane; zero for most charges
-	sent      departure
-	isOver    bool
-	isWritten bool // see AskWritten
+	spare  int  // part of Cost that Extend has taken in advance
+	seat   seat // in the receiver's lane
+	bond   seat // in a shared lane; zero for most charges
+	sent   departure
+	isOver bool
 }
 
 // Extend takes the trunk's credit for another message in the batch, before Enter. It reports false if there is no room.
@@ -67,9 +63,6 @@ func (c *Charge) Enter(d graph.Destination, cost int) (*Lane, Route) {
 	c.sent.delivered = l.delivered
 	if l.takesBatches {
 		c.sent.at = time.Now()
-	}
-	if c.IsOneWay {
-		l.askWritten(r)
 	}
 	return l, r
 }
@@ -114,9 +107,6 @@ func (c *Charge) moveTo(r Route) {
 	former.leave(c.Amount)
 	c.sent = departure{delivered: l.delivered}
 	l.lanes.trunks.move(c, l.Trunk(), c.Cost)
-	if c.IsOneWay {
-		l.askWritten(r)
-	}
 }
 
 // CountAsUnrouted counts c against every peer until Enter, even if there is no room.

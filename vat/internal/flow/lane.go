@@ -37,7 +37,6 @@ type Lane struct {
 	peer        *session.Session // where the messages probably leave this vat; may be nil
 	expectsHost bool             // The receiver's limit is going to be known soon.
 	shares      *shares          // nil unless the lane is for the members of a group
-	written     writtenState
 	remote
 }
 

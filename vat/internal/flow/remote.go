@@ -45,9 +45,6 @@ func (l *Lane) ask(receiver graph.Destination) {
 			l.tell(limit.Count, limit.Bytes)
 			l.begun.Store(limit.Begun)
 			l.updateLimit()
-			if l.charges.Len() > 0 && l.key.receiver != nil { // They may exceed the new limit.
-				l.askWritten(RouteOf(l.key.receiver))
-			}
 			return nil
 		})
 	}

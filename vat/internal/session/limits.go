@@ -270,19 +270,6 @@ func (c *charge) callBytes() int {
 	return int(c.bytes)
 }
 
-// UncountParams stops counting the parameters of a peer's call, which its object has released although the call goes on.
-func (c *Call) UncountParams() {
-	charge := c.Results.charge
-	if charge == nil {
-		return
-	}
-	size := min(c.Size, int(charge.bytes)-cost(0, 0))
-	*charge.budget() -= charge.callBytes()
-	charge.bytes -= uint32(size)
-	*charge.budget() += charge.callBytes()
-	charge.session.share.Add(-size)
-}
-
 // uncount ends what countCall began.
 func (r *Response) uncount() {
 	charge := r.charge
