@@ -21,54 +21,64 @@ import (
 
 const clientCalls = "rpc_client_call_duration_seconds"
 
-// A reference to a durable object that is held, but not called, costs no lookups while its kind has no host. It works again when
-// there is one.
+// A reference that is held, but not called, costs no lookups while its object has no host. It works again when there is one.
 func TestIdleReferenceWithoutHost(t *testing.T) {
-	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-		var log journal
-		front := sim.Start("front", withMetrics, func(c *vatwork.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-		x := saved.At[greeting.Greeter](front, "durable", "key")
-		for round := range 3 { // never served, then after a graceful stop, then after a crash
-			if err := call(x, "", time.Second); err == nil {
-				t.Fatal("a call without a host has succeeded")
-			}
-			time.Sleep(2 * time.Minute)
-			calls, logged := scrape(t, front).sum(clientCalls), log.String()
-			time.Sleep(2 * time.Minute)
-			if n := scrape(t, front).sum(clientCalls) - calls; n > 0 || log.String() != logged {
-				t.Errorf("round %d: the idle node has made %v calls, and logged %q", round, n, log.String()[len(logged):])
-			}
-			host := sim.Start(fmt.Sprint("host-", round))
-			idle.serveAs(t, sim, "durable", host, host)
-			time.Sleep(5 * time.Second)
-			check(t, call(x, "", 500*time.Millisecond))
-			if round == 0 {
-				check(t, host.Close())
-			} else {
-				sim.Kill(host)
-			}
-			time.Sleep(time.Minute)
-		}
-	})
+	for _, receiver := range []string{"plain", "durable"} {
+		t.Run(receiver, func(t *testing.T) {
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+				var log journal
+				front := sim.Start("front", withMetrics, func(c *vatwork.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+				x := saved.At[greeting.Greeter](front, receiver, "key")
+				if receiver == "plain" {
+					x = vatwork.Find[greeting.Greeter](front, receiver)
+				}
+				for round := range 3 { // never served, then after a graceful stop, then after a crash
+					if err := call(x, "", time.Second); err == nil {
+						t.Fatal("a call without a host has succeeded")
+					}
+					time.Sleep(2 * time.Minute)
+					calls, logged := scrape(t, front).sum(clientCalls), log.String()
+					time.Sleep(2 * time.Minute)
+					if n := scrape(t, front).sum(clientCalls) - calls; n > 0 || log.String() != logged {
+						t.Errorf("round %d: the idle node has made %v calls, and logged %q", round, n, log.String()[len(logged):])
+					}
+					host := sim.Start(fmt.Sprint("host-", round))
+					idle.serveAs(t, sim, receiver, host, host)
+					time.Sleep(5 * time.Second)
+					check(t, call(x, "", 500*time.Millisecond))
+					if round == 0 {
+						check(t, host.Close())
+					} else {
+						sim.Kill(host)
+					}
+					time.Sleep(time.Minute)
+				}
+			})
+		})
+	}
 }
 
-// An idle reference to a name keeps looking for a host, because no watch reports a name of PublishFor.
+// No watch reports a name of PublishFor, so Connections and Ready make an idle reference look for it, whenever they begin.
 func TestIdleReferenceFindsPublishFor(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-		node := sim.Start("server")
-		account := vatwork.Find[greeting.Greeter](sim.Dial("agent"), "account")
-		time.Sleep(time.Minute)
-		vatwork.PublishFor(node, "account", func(context.Context, transport.VatID) (greeting.Greeter, error) {
-			return greeting.NewGreeter(idle), nil
+		node, agent := sim.Start("server"), sim.Dial("agent")
+		watched, idler := vatwork.Find[greeting.Greeter](agent, "account"), vatwork.Find[greeting.Greeter](agent, "account")
+		balanced := vatwork.FindBalanced[greeting.Greeter](agent, "account")
+		time.AfterFunc(time.Minute, func() {
+			vatwork.PublishFor(node, "account", func(context.Context, transport.VatID) (greeting.Greeter, error) {
+				return greeting.NewGreeter(idle), nil
+			})
 		})
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 80*time.Second)
 		defer cancel()
-		for now := range vatwork.Connections(ctx, account) {
+		for now := range vatwork.Connections(ctx, watched) {
 			if now.Err == nil {
-				return
+				break
 			}
 		}
-		t.Error("the reference has found no host")
+		check(t, ctx.Err())
+		check(t, vatwork.Ready(ctx, idler))
+		check(t, vatwork.Ready(ctx, balanced))
 	})
 }
 

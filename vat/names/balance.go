@@ -34,6 +34,7 @@ func FindBalanced[C ref.Kind](v *vat.Vat, directory func() Directory, name strin
 	}
 	b.group.At = func(slot uint8) capnp.Client { return b.clients[slot-1] }
 	withObject(c, func(o *session.Object) { o.Host.(interface{ SetGroup(*flow.Group) }).SetGroup(&b.group) })
+	b.connection.finders = b.finders[:]
 	b.connection.attach(c)
 	for _, f := range b.finders {
 		go f.run()

@@ -368,9 +368,11 @@ func TestFindLogs(t *testing.T) {
 		directory := func() Directory { return Directory(client.vat.Bootstrap(t.Context(), id("a"))) }
 		g := Find[greeting.Greeter](client.vat, directory, "book")
 		defer g.Release()
+		ready := make(chan error)
+		go func() { ready <- Ready(t.Context(), g) }()
 		time.Sleep(time.Minute)
 		tc.serve("a", bookkeeper{guestbook: newGuestbook()})
-		if err := Ready(t.Context(), g); err != nil {
+		if err := <-ready; err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
