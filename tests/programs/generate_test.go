@@ -223,6 +223,9 @@ func (c cell) plan(seed uint64) plan {
 		Event: c["event"], At: c.duration("at"), Gap: c.duration("gap"), Middleware: c["middleware"], Reports: c["reports"],
 		Topic: c["topic"], Publisher: c["publisher"], Pace: c.duration("pace"),
 	}
+	if p.Publisher == "actor" { // As a dimension, it would give all seeds other programs.
+		p.Visitor = []string{"cancels", "disconnects"}[seed/2%2]
+	}
 	if j, ok := neighbors[c["neighbor"]]; ok {
 		p.Jobs = append(p.Jobs, j)
 	}

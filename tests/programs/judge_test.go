@@ -21,6 +21,8 @@ var rules = map[string]rule{
 	"runs":         {"the method ran %.1f times for each item", 2, 0.5, 0},
 	"failed-calls": {"%.0f calls failed", 2, 3, 0},
 	"missed":       {"%.0f never arrived", 2, 3, 0},
+	"late":         {"%.0f values arrived after their subscriber had left", 1, 0, 0},
+	"dead-letters": {"%.0f messages became dead letters", 1, 0, 0},
 	"close":        {"a Close took %.1f s", 2, 1, 3},
 	"close-errors": {"%.0f Close calls failed", 1, 0, 0},
 	"share":        {"the new node got %.0f%% of the work that began over 20 s after its join", 1.5, 5, 0}, // Less is worse.
@@ -65,7 +67,7 @@ func judge(p plan, these, others []result) (found []finding) {
 		best, worst, ok := span(these, measure)
 		otherBest, otherWorst, hasOther := span(others, measure)
 		bound, hasBound := bounds[measure]
-		if !ok || owner == "topic" && p.Event == "crash" { // A crash loses whatever happens to be in flight.
+		if !ok || (owner == "topic" || owner == "visitor") && p.Event == "crash" { // A crash loses whatever happens to be in flight.
 			continue
 		}
 		exceeds := func(a, b, times, plus float64) bool { return a > times*b+plus }

@@ -15,6 +15,7 @@ type plan struct {
 	Middleware       string
 	Reports          string // who reports to a ledger
 	Topic, Publisher string
+	Visitor          string        // how a further subscriber leaves: "cancels" or "disconnects"; "" without one
 	Pace             time.Duration // the time that a subscriber takes for a value
 	Luck             time.Duration // how long the event may hold up an item that happens to be in the wrong shard
 	Patience         time.Duration // when to give up on the jobs
