@@ -1,11 +1,14 @@
 package web
 
 import (
+	"context"
 	"maps"
 	"math"
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/capability"
 )
 
 const (
@@ -26,9 +29,7 @@ func (s *session) sendBacklog(c *pageConn, left <-chan struct{}) {
 		n := x.backlog.Len() // first, so that a message that begins meanwhile isn't missed
 		x.last.Store(x.begun.Load() + int64(n))
 	}
-	close(s.flushing)
-	progress := func() int64 { // A full socket accepts bytes only in large steps, but the page's answers keep arriving.
-		n := c.read.Load()
+	begun := func() (n int64) {
 		for _, x := range all {
 			n += min(x.begun.Load(), x.last.Load())
 		}
@@ -36,7 +37,7 @@ func (s *session) sendBacklog(c *pageConn, left <-chan struct{}) {
 	}
 	// When a later message has begun, the last one is in the outbox.
 	isQueued := func(x *callback) bool { return x.begun.Load() <= x.last.Load() && x.backlog.Len() > 0 }
-	if !awaitPage(left, progress, func() bool { return !slices.ContainsFunc(all, isQueued) }) {
+	if !awaitPage(left, begun, func() bool { return !slices.ContainsFunc(all, isQueued) }) {
 		select {
 		case <-left:
 		default:
@@ -61,7 +62,25 @@ func (s *session) sendBacklog(c *pageConn, left <-chan struct{}) {
 		end.Store(c.sent.Load())
 		c.ping()
 	})
-	awaitPage(left, progress, func() bool { return c.gotten.Load() >= end.Load() || isAnswered() })
+	answers := func() (n int64) { // A full socket accepts bytes only in large steps, but the page's answers keep arriving.
+		for _, x := range all {
+			n += x.answers.Load()
+		}
+		return n
+	}
+	awaitPage(left, answers, func() bool { return c.gotten.Load() >= end.Load() || isAnswered() })
+}
+
+// countsAsDelivered reports whether err only means that a stop, of this node or the sender's, has given up on the answer to a one-way
+// message that was sent. number is its place in x.begun.
+func (x *callback) countsAsDelivered(ctx context.Context, number int64, err error) bool {
+	if context.Cause(ctx) != capability.ErrPageStalled {
+		return err == errLost && number <= x.last.Load()
+	}
+	written := make(chan struct{}) // The message stays in the mailbox until then, which bounds the outbox.
+	x.s.outbox.afterWrite(func() { close(written) })
+	<-written
+	return true
 }
 
 // awaitPage polls isDone, and reports whether it became true. It gives up if the page leaves, or progress stays the same for backlogPatience.

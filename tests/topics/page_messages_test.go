@@ -61,9 +61,9 @@ func forEachBurst(t *testing.T, scenario func(s *scene, b *burst, open func(*rea
 // pageWindow is how many one-way messages a page gets before it answers one.
 const pageWindow = 128
 
-// A method finishes a burst although the page answers none of it, as when its handlers await calls on the sender. But the page doesn't
-// run all of those handlers at once, because their calls and results would exceed its limits.
-func TestBurstWaitsInMailboxOfPage(t *testing.T) {
+// The rest of a burst waits at its sender. At the page, it would start so many handlers that their calls exceed its limits. In the
+// callback's mailbox, it would block ordinary calls, and a slow page would fail the sender's stop.
+func TestBurstWaitsAtSender(t *testing.T) {
 	inOneWayScenesAt(t, places[3:], func(s *scene) {
 		var read atomic.Int64
 		b, answer := &burst{count: 1000, size: 100}, make(chan struct{})
@@ -71,8 +71,8 @@ func TestBurstWaitsInMailboxOfPage(t *testing.T) {
 		s.must(vatwork.Publish(s.Context(), s.host, "match", gameapi.NewMatch(b)))
 		s.openPage(r, vatwork.Find[gameapi.Match](s.from, "match"), "spectate", gameapi.RegisterSchema)
 		time.Sleep(time.Second)
-		if sent, n := b.sent.Load(), read.Load(); sent != 1000 || n != pageWindow {
-			s.Errorf("%d values were sent, and the page has read %d; want 1000 and %d", sent, n, pageWindow)
+		if sent, n := b.sent.Load(), read.Load(); sent != pageWindow || n != pageWindow {
+			s.Errorf("%d values were sent, and the page has read %d; want %d", sent, n, pageWindow)
 		}
 		close(answer)
 		s.must(r.wait())
@@ -160,7 +160,7 @@ func TestStopWaitsUntilPageHasReceived(t *testing.T) {
 	for _, page := range []string{"slow line", "frozen", "slow answers"} {
 		t.Run(page, func(t *testing.T) {
 			inOneWayScenesAt(t, places[3:], func(s *scene) {
-				b, r, most := &burst{count: 150, size: 1000}, &reader{line: s.newSlowLine}, 2*time.Second
+				b, r, most := &burst{count: pageWindow, size: 1000}, &reader{line: s.newSlowLine}, 2*time.Second
 				switch page {
 				case "slow line":
 					most = 9 * time.Second
@@ -175,10 +175,40 @@ func TestStopWaitsUntilPageHasReceived(t *testing.T) {
 				s.stopWebServer(most)
 				if page == "slow line" {
 					time.Sleep(time.Millisecond)
-					s.wantValues(r, countTo(150))
+					s.wantValues(r, countTo(pageWindow))
 				}
 				s.wantDeadLetters(0)
 			})
 		})
 	}
+}
+
+// A teller sends a burst to a callback whose interface has a streaming method, and which thus has a large mailbox.
+type teller struct{ api.ReceiverServer }
+
+func (teller) Subscribe(ctx context.Context, to api.Receiver) error {
+	for value := range uint32(pageWindow + 50) {
+		if err := to.Tell(vat.OneWay(ctx), value, api.Sender{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// The heartbeats of a page whose handlers are stuck don't hold up a stop.
+func TestStopIgnoresHeartbeats(t *testing.T) {
+	inOneWayScenesAt(t, places[3:4], func(s *scene) {
+		r := &reader{before: taking(time.Hour)}
+		s.openPage(r, api.NewReceiver(teller{}), "subscribe", api.RegisterSchema)
+		go func() {
+			for taking(300*time.Millisecond)(s.Context(), 0) == nil {
+				r.ping()
+			}
+		}()
+		time.Sleep(time.Second)
+		began := time.Now()
+		if err := s.host.Close(); !strings.Contains(fmt.Sprint(err), "50 ") || time.Since(began) > 3*time.Second {
+			s.Errorf("Close() = %v after %v, want a quick report of 50 messages", err, time.Since(began))
+		}
+	})
 }

@@ -114,6 +114,7 @@ func (s *scene) openPage(r *reader, x ref.Object, method string, register func(*
 	}()
 	say(`["push",["pipeline",0,[%q],[["export",-1]]]]`, method)
 	say(`["pull",1]`)
+	r.ping = func() { _ = c.Ping(ctx) }
 }
 
 func numberOf(argument any) uint32 {
@@ -203,7 +204,7 @@ func TestStopWithFrozenPage(t *testing.T) {
 				s.openPage(r, narrowIf(s, isNarrowed, vatwork.Find[ticker.Ticker](s.from, "prices")), "subscribe", ticker.RegisterSchema)
 				time.Sleep(time.Second)
 				for range 2 { // The later ones travel in a batch.
-					publish(topic, countTo(2*pageWindow))
+					publish(topic, countTo(pageWindow/2))
 					time.Sleep(time.Second)
 				}
 				if stopsHost {
@@ -222,7 +223,7 @@ func TestStopReportsUnsentValues(t *testing.T) {
 		topic := new(vat.Topic[uint32])
 		s.offer(topic)
 		s.subscribe(taking(time.Hour))
-		publish(topic, countTo(1100))
+		publish(topic, countTo(pageWindow+76))
 		if err := s.host.Close(); !strings.Contains(fmt.Sprint(err), "76 values of topics were dropped") {
 			s.Errorf("Close() = %v", err)
 		}

@@ -100,6 +100,7 @@ type reader struct {
 	wait   func() error                                  // for the end of the subscription
 	cancel func()
 	vanish func() // closes its connection; nil for a local one
+	ping   func() // makes a page send something
 	onRead func() // is called when a page has read a value from its connection; may be nil
 
 	line func(net.Conn) net.Conn // wraps the server's end of a page's connection; may be nil
