@@ -32,7 +32,9 @@ func TestUnknownValues(t *testing.T) {
 		refused("shape", `{"name":"x","star":`+v+`}`, `there is no field \"star\"`)
 		refused("shape", `{"point":null,"fill":{"pattern":`+v+`}}`, `there is no field \"pattern\"`)
 	}
-	refused("shape", `{"circle":2,"inside":null,"nmae":""}`, `there is no field \"nmae\" (did you mean name?)`) // The name would be "unnamed".
+	refused("tree", `{"childern":[[]]}`, `there is no field \"childern\"`)
+	refused("shape", `{"name":"x","circle":2,"inside":null,"filling":{"color":0}}`, `there is no field \"filling\"`) // It would be a union's first member.
+	refused("shape", `{"circle":2,"inside":null,"nmae":""}`, `there is no field \"nmae\" (did you mean name?)`)      // The name would be "unnamed".
 	refused("shape", `{"name":"x","circle":2,"insdie":{"name":""}}`, `there is no field \"insdie\"`)
 }
 
@@ -54,10 +56,10 @@ func TestEmptyFields(t *testing.T) {
 		`""`, `0`, `-0`, `0.0`, `false`, `null`, `["undefined"]`, `["bigint","0"]`, `["bytes",""]`, `[[]]`, `{}`, `{"street":"","at":{"x":0,"tags":[[]]}}`,
 	} {
 		for _, tt := range []struct{ method, arguments, want string }{
-			{"tree", `{"note":` + v + `,"children":[[{"note":` + v + `}]]}`, `{"children":[[{"children":[[]]}]]}`},
+			{"tree", `{"note":` + v + `,"children":[[{"children":[[]],"note":` + v + `}]]}`, `{"children":[[{"children":[[]]}]]}`},
 			{"text", `1,` + v + `,` + v, `"x"`},
-			{"shape", `{"name":"x","inside":null,"circle":2,"note":` + v + `},` + v, `"circle":2`},
-			{"shape", `{"name":"x","inside":null,"point":null,"note":` + v + `}`, `"point":null`},
+			{"shape", `{"name":"x","inside":null,"fill":{},"circle":2,"note":` + v + `},` + v, `"circle":2`},
+			{"shape", `{"name":"x","inside":null,"fill":{},"point":null,"note":` + v + `}`, `"point":null`},
 			{"shape", `{"rectangle":{"width":0,"height":1,"depth":` + v + `},"star":["undefined"],"fill":{"pattern":["undefined"]}}`, `"rectangle":{"width":0`},
 		} {
 			if got := post(h, push(tt.method, tt.arguments), `["pull",1]`); !strings.HasPrefix(got, `["resolve",`) || !strings.Contains(got, tt.want) {

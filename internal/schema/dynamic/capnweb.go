@@ -38,7 +38,6 @@ func (capnWeb) adapt(n *Node, all []Field) []Field {
 	for i := range all {
 		f := &all[i]
 		f.Key, f.isEndless = types.Property(f.Name), isEndless(n, f.Field)
-		f.hasDefaults = hasDefaults(n.codec.schemas, f.Field, map[uint64]bool{})
 	}
 	return slices.DeleteFunc(all, func(f Field) bool { return f.Type.Kind == types.Void && !f.IsMember() })
 }
@@ -68,19 +67,6 @@ func isEndless(n *Node, f types.Field) bool {
 		})
 	}
 	return around >= 0 && leadsBack(f.Type)
-}
-
-// hasDefaults reports whether f, or a field in it, has a default that isn't empty.
-func hasDefaults(schemas *types.Nodes, f types.Field, seen map[uint64]bool) bool {
-	if f.HasDefault() || f.Type.Kind != types.Struct && f.Type.Kind != types.Group || seen[f.Type.ID] {
-		return f.HasDefault()
-	}
-	seen[f.Type.ID] = true
-	l, _ := schemas.Layout(f.Type.ID) // The error comes when such a struct is used.
-	return slices.ContainsFunc(l.Fields, func(inner types.Field) bool {
-		inner.Type = inner.Type.In(f.Type.Brand)
-		return hasDefaults(schemas, inner, seen)
-	})
 }
 
 // appendName escapes nothing, because the names are those of the program's own schemas.
@@ -141,7 +127,7 @@ func (capnWeb) readFields(r *Reader, t *Type, to capnp.Struct, object jsontree.V
 	}
 	properties := cursor{object: object, next: object.First(), left: object.Len() / 2}
 	chosen, null := make([]*Field, 0, 2), make([]*Field, 0, 2)
-	omitsDefaults := false
+	omitsField := false
 	for i := range t.Node.Fields {
 		f := &t.Node.Fields[i]
 		v, found := properties.get(f.Key)
@@ -149,7 +135,7 @@ func (capnWeb) readFields(r *Reader, t *Type, to capnp.Struct, object jsontree.V
 			v, found = properties.get(f.Name)
 		}
 		if !found || v.IsExpression("undefined") {
-			omitsDefaults = omitsDefaults || f.hasDefaults && !f.IsMember()
+			omitsField = omitsField || !f.IsMember()
 			continue
 		}
 		if err := r.Field(f, t, to, v); err != nil {
@@ -164,13 +150,13 @@ func (capnWeb) readFields(r *Reader, t *Type, to capnp.Struct, object jsontree.V
 	if err := choose(to, t.Node, chosen, null, ""); err != nil || properties.left == 0 {
 		return err
 	}
-	return checkKeys(t.Node, object, !omitsDefaults && (len(chosen)+len(null) > 0 || !t.Node.hasUnion))
+	return checkKeys(t.Node, object, !omitsField && (len(chosen)+len(null) > 0 || !t.Node.hasUnion))
 }
 
 // checkKeys returns an error if ignoring the object's unknown keys could lose data. A page passes the fields of a newer schema
 // back with empty values if it has read them through an upgraded node, so those are ignored, if ignoresEmpty.
 // Even an empty value matters in a union without a known member, where it may select a newer one, and beside an omitted
-// field with a default, whose name it may misspell.
+// field, whose name it may misspell.
 func checkKeys(n *Node, object jsontree.Value, ignoresEmpty bool) error {
 	for key := range object.Keys() {
 		v := key.Next()

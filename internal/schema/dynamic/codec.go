@@ -53,8 +53,6 @@ type Field struct {
 	Key       string // in text
 	typ       *Type  // as declared: see In
 	isEndless bool   // a null struct stays null, because its default would have another one in it, without end
-
-	hasDefaults bool // omitting it doesn't give an empty value
 }
 
 // A Type is a type with the nodes that it needs.
