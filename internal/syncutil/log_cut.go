@@ -2,8 +2,11 @@ package syncutil
 
 import (
 	"context"
+	"encoding"
+	"encoding/json"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"regexp"
 	"strings"
 )
@@ -35,8 +38,7 @@ func (h cutHandler) WithGroup(name string) slog.Handler { return cutHandler{h.Ha
 func (h cutHandler) Handle(ctx context.Context, r slog.Record) error {
 	cut := slog.NewRecord(r.Time, r.Level, cutText(r.Message), r.PC)
 	for a := range r.Attrs {
-		kind := a.Value.Kind()
-		if (kind == slog.KindString || kind == slog.KindAny) && a.Key != "stack" && a.Key != "cycle" {
+		if isText(a.Value) && a.Key != "stack" && a.Key != "cycle" {
 			// A value that is short enough keeps its type, which the program's handler may depend on.
 			if text := a.Value.String(); len(text) > maxLogText {
 				a.Value = slog.StringValue(cutText(text))
@@ -45,6 +47,18 @@ func (h cutHandler) Handle(ctx context.Context, r slog.Record) error {
 		cut.AddAttrs(a)
 	}
 	return h.Handler.Handle(ctx, cut)
+}
+
+// isText reports whether all handlers log v as its String. For other values, that can have fields which their own encoding hides.
+func isText(v slog.Value) bool {
+	switch x := v.Any().(type) {
+	case slog.LogValuer, json.Marshaler, encoding.TextMarshaler:
+		return false
+	case error:
+		return true
+	default:
+		return reflect.ValueOf(x).Kind() == reflect.String
+	}
 }
 
 var stackHeader = regexp.MustCompile(`(?m)^goroutine \d+ \[`)
