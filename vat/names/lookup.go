@@ -2,7 +2,6 @@ package names
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sort"
@@ -109,8 +108,8 @@ func (r *Registry) lookupHost(ctx context.Context, q query) (offer, error) {
 			return r.lookupElsewhere(ctx, q)
 		case len(choices) == 0:
 			return offer{Record: Record{Name: q.name}}, noSuchName(q.name)
-		case choices[0].State == Gone: // Records have only the text of the reason, so any part of it may be private.
-			return offer{Record: choices[0]}, disconnected("%q is gone: %v", q.name, errcode.Private(errors.New(choices[0].Why)))
+		case choices[0].State == Gone:
+			return offer{Record: choices[0]}, disconnected("%q is gone: %v", q.name, choices[0].reason())
 		}
 		o, err := r.getFirst(ctx, choices, q)
 		if err != nil && q.client == r.cfg.ID && ctx.Err() == nil && r.cfg.HasLeft() { // The name may have moved since.
