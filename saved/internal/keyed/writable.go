@@ -44,9 +44,9 @@ func (x *slot) noteFailedWrite(bytes int, err error) {
 	s, w := x.service, &x.service.writability
 	if x.Check() != nil {
 		s.repeatLog.Warn("a write of durable objects has failed, and their shard may be at another node", "shard", x.number, "err", err)
-	} else {
-		s.repeatLog.Error("a write of durable objects has failed", "shard", x.number, "bytes", bytes, "err", err)
+		return // After a timeout, a probe would lose another shard in the same way.
 	}
+	s.repeatLog.Error("a write of durable objects has failed", "shard", x.number, "bytes", bytes, "err", err)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.largest = max(w.largest, minProbeBytes, min(bytes, maxProbeBytes))
