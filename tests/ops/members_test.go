@@ -39,7 +39,9 @@ func TestFailedMemberNextDay(t *testing.T) {
 	longtests.Slow(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		front := sim.Start("front", withMetrics)
-		sim.Kill(sim.Start("laptop"))
+		laptop := sim.Start("laptop")
+		sim.Partition("laptop")
+		sim.Kill(laptop)
 		for _, want := range []float64{1, 0} {
 			time.Sleep(6*time.Hour + time.Minute)
 			if n := scrape(t, front)["vatwork_cluster_members state="+cluster.Failed.String()]; n != want {
@@ -49,6 +51,8 @@ func TestFailedMemberNextDay(t *testing.T) {
 		if members := front.Member().Members(); len(members) != 2 || members[1].Name != "laptop" || members[1].State != cluster.Failed {
 			t.Errorf("the members are %v, want the laptop as failed", members)
 		}
+		_, err := saved.Serve(t.Context(), front, saved.ServeOptions{}, idle.kind("file"))
+		check(t, err) // A new kind in a file no longer waits for it.
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -76,7 +77,7 @@ func (p *Page) clusterView(r *http.Request) any {
 	}
 	known := map[transport.VatID]cluster.Member{}
 	var failed []cluster.Member
-	for _, m := range p.member.Members() {
+	for _, m := range membership.Recent(p.member.Members()) {
 		known[m.ID] = m
 		d.Members = append(d.Members, row(m))
 		d.Alive += btoi(m.State == cluster.Alive)

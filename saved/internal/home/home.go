@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/internal/node/owners"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
@@ -196,7 +197,7 @@ func (f *File) membersToAsk(known home) map[transport.VatID]cluster.Member {
 			members[transport.VatID(id)] = cluster.Member{State: cluster.Failed} // The cluster may not know it any more.
 		}
 	}
-	for _, m := range f.node.Member().Members() {
+	for _, m := range membership.Recent(f.node.Member().Members()) {
 		if members[m.ID] = m; m.State != cluster.Alive && (m.State != cluster.Failed || known.state == isHere) {
 			delete(members, m.ID)
 		}
