@@ -17,9 +17,10 @@ type tracker struct {
 	isAborted bool
 	waiters   []func(doubt error) // doubt is nil if the call has ended everywhere
 
-	next      *tracker  // in trackingNext
-	request   *question // in trackingPeer: the open rpc.Track, if it isn't aborted yet
-	delegator *Response // see Delegate; may be nil
+	next      *tracker     // in trackingNext
+	request   *question    // in trackingPeer: the open rpc.Track, if it isn't aborted yet
+	delegator *Response    // see Delegate; may be nil
+	canceled  func() error // likewise
 }
 
 type trackerState uint8
@@ -70,11 +71,11 @@ func (r *Response) isCallback() bool {
 	return c != nil && c.isCallback
 }
 
-// Delegate records that the method of r waits for a tail call, and returns its results. The method's context cancels that
-// call, but trackers have to wait for it, too.
-func (r *Response) Delegate(call *Response) {
+// Delegate records that the method of r waits for a tail call, and returns its results. The method's context normally cancels
+// that call, and then trackers have to wait for it, too. canceled returns the error of the call's context.
+func (r *Response) Delegate(call *Response, canceled func() error) {
 	t := r.vat.trackerFor(call)
-	t.delegator, r.vat.delegates[r] = r, t
+	t.delegator, t.canceled, r.vat.delegates[r] = r, canceled, t
 }
 
 // Delegated returns the results that Delegate has recorded for r, or nil.
@@ -111,6 +112,11 @@ func (t *tracker) follow() {
 	case delegate != nil:
 		t.state = trackingNext
 		t.next = v.track(delegate.response, t.isAborted, t.finish)
+		v.afterCancel(func() {
+			if delegate.canceled() == nil { // The program has detached the call, as with context.WithoutCancel.
+				t.finish(nil)
+			}
+		})
 	case q != nil && !q.isWatch && q.state <= questionReturned && v.isMember(q.s):
 		t.state = trackingPeer
 		t.askPeer(q)
@@ -194,6 +200,9 @@ func (t *tracker) abort() {
 }
 
 func (t *tracker) finish(doubt error) {
+	if t.state == trackingDone {
+		return
+	}
 	v, waiters := t.response.vat, t.waiters
 	t.state, t.waiters = trackingDone, nil
 	delete(v.tracked, t.response)
