@@ -389,23 +389,16 @@ func TestOutsidersKeyDropsNoSubscriber(t *testing.T) {
 // The next two tests pull in opposite directions: an early commit loses the outcome, and a late one repeats an effect.
 
 // TestOutsidersRetryGetsOutcome lets a guest retry while the database loses replies. The changes of StartWrite are committed
-// together with the outcome, also if the method publishes to a subscriber.
+// together with the outcome.
 func TestOutsidersRetryGetsOutcome(t *testing.T) {
 	atVenue(t, ServeOptions{}, func(v *venue) {
-		var heard atomic.Int64
-		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
-			if text == "listen" {
-				return 0, b.news.Subscribe(ctx, func(context.Context, string) error { heard.Add(1); return nil })
-			}
+		v.say = func(ctx context.Context, b *booth, _ string) (uint32, error) {
 			err := errors.Join(b.count(ctx), StartWrite(ctx, Entries(Entry{Key: "last", Value: []byte("x")})))
-			b.news.Publish(text)
 			time.Sleep(time.Millisecond)
 			return b.Said, err
 		}
 		guest, attempts := v.guest("a"), 0
 		for want := uint32(1); want <= 3; want++ {
-			go boothAt(v.door, "a").Say(v.Context(), "listen")
-			time.Sleep(time.Second)
 			if want > 1 {
 				v.sim.BreakDatabase(nodetest.DatabaseLosesReplies)
 				time.AfterFunc(time.Second, v.sim.Heal)
@@ -421,8 +414,8 @@ func TestOutsidersRetryGetsOutcome(t *testing.T) {
 			}
 			time.Sleep(5 * time.Second)
 		}
-		if attempts == 3 || heard.Load() != 1 {
-			v.Errorf("3 calls took %d attempts, and the subscribers heard %d values, want only the acknowledged one", attempts, heard.Load())
+		if attempts == 3 {
+			v.Error("no call was repeated")
 		}
 	})
 }

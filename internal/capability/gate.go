@@ -27,9 +27,6 @@ type MethodGate interface {
 	Gate
 	// SyncOwn is like Sync, but waits only for the writes that this method has started.
 	SyncOwn() error
-	// SyncPassively is like Sync, but lets another method that holds its writes return first. Sync may commit those early,
-	// which separates them from the call's outcome.
-	SyncPassively() (wasHeld bool, _ error)
 }
 
 // A TopicGate is the Gate for the deliveries of a topic, which has already waited for the write behind each value. Waiting
