@@ -327,7 +327,7 @@ func (x *Message) conclude() {
 	if err != nil {
 		err = fault.OfCall(u.method, "", err)
 	}
-	if err != nil && u.tally.isDeadLetter(nil, err) {
+	if err != nil && u.tally.isDeadLetter(err) {
 		f.e.deadLetter(u.method, err)
 	}
 	u.report(0, err)

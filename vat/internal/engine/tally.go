@@ -4,14 +4,10 @@ import (
 	"context"
 	"log/slog"
 	"runtime/debug"
-	"slices"
 	"sync/atomic"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
-	"github.com/vatwork/vatwork/vat/internal/fault"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
-	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A Tally counts the unfinished one-way messages of a subscription, and reports their failures. Messages find it as the
@@ -60,13 +56,9 @@ func (t *Tally) finished(err error) {
 	t.subtract(1)
 }
 
-// isDeadLetter reports whether a message that has failed with err is a dead letter. t may be nil, and so may host, to which it was sent.
-func (t *Tally) isDeadLetter(host *session.Session, err error) bool {
-	if t == nil {
-		return true
-	}
-	isDisconnected := host != nil && slices.Contains(fault.DetailsOf(err), rpc.Detail{ID: rpc.LostID, Data: string(host.Peer())})
-	return !t.isWithdrawn.Load() && !isDisconnected && !t.HasLeft(err)
+// isDeadLetter reports whether a message that has failed with err is a dead letter. t may be nil.
+func (t *Tally) isDeadLetter(err error) bool {
+	return t == nil || !t.isWithdrawn.Load() && !t.HasLeft(err)
 }
 
 // Withdraw cancels the messages that haven't ended, because their subscriber has left. No more may be sent.

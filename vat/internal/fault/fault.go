@@ -43,6 +43,16 @@ func Outcome(err error, isRefused bool) *rpc.Exception {
 	return ExceptionOf(err).AfterRun()
 }
 
+// MarkReturned adds errcode.ReturnedID to err if that is disconnected.
+func MarkReturned(err error) error {
+	e, mark := *ExceptionOf(err), rpc.Detail{ID: errcode.ReturnedID}
+	if e.Type != rpc.Disconnected || slices.Contains(e.Details, mark) {
+		return err
+	}
+	e.Details = append(slices.Clip(e.Details), mark)
+	return ErrorOf(&e)
+}
+
 // Unsent adds the code NotRun to the error of a call that was never sent, unless that is the error of an earlier call.
 func Unsent(err error) error {
 	if _, isOfCall := errors.Unwrap(err).(*CallError); isOfCall {
