@@ -58,7 +58,7 @@ func (s *scene) openPage(r *reader, x ref.Object, method string, register func(*
 	c, _, err := websocket.Dial(ctx, "ws://localhost/x", &websocket.DialOptions{HTTPClient: client})
 	s.must(err)
 	c.SetReadLimit(-1)
-	r.vanish = func() { cancel(); _ = c.CloseNow() }
+	r.vanish = func() { _ = c.CloseNow(); cancel() } // A canceled handler must not get its error out.
 	s.Cleanup(func() { r.vanish(); _ = server.Close() })
 
 	say := func(format string, args ...any) {
