@@ -19,10 +19,6 @@ type outbox struct {
 	text     []byte // messages, one after the other
 	ends     []int  // where each of them ends
 	isClosed bool
-
-	// The functions of afterWrite wait for the messages in text, or for those that next has returned last.
-	afterText, afterLast []func()
-	isWriting            bool // the latter
 }
 
 func newOutbox(limit int, end context.CancelCauseFunc) *outbox {
@@ -47,56 +43,23 @@ func (o *outbox) send(write func([]byte) []byte) bool {
 	return true
 }
 
-// afterWrite calls f when the messages so far have been written, or the outbox is closed. The caller must not hold session.mu.
-func (o *outbox) afterWrite(f func()) {
-	o.mu.Lock()
-	isDone := o.isClosed || len(o.ends) == 0 && !o.isWriting
-	switch {
-	case isDone:
-	case len(o.ends) > 0:
-		o.afterText = append(o.afterText, f)
-	default:
-		o.afterLast = append(o.afterLast, f)
-	}
-	o.mu.Unlock()
-	if isDone {
-		f()
-	}
-}
-
 // close refuses further messages. next still returns the earlier ones.
 func (o *outbox) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.isClosed = true
-	if waiting := append(o.afterLast, o.afterText...); len(waiting) > 0 {
-		o.afterLast, o.afterText = nil, nil
-		go callAll(waiting) // The caller holds session.mu.
-	}
 	o.changed.Broadcast()
-}
-
-func callAll(functions []func()) {
-	for _, f := range functions {
-		f()
-	}
 }
 
 // maxSpare is how much memory a connection keeps for its next messages. Many connections are idle.
 const maxSpare = 64 << 10
 
 // next waits for messages, and returns them in one text, with the places where they end. After close and the last message, it returns none. text and
-// ends are the results of the last call, which have been written, and whose memory next reuses.
+// ends are the results of the last call, whose memory next reuses.
 func (o *outbox) next(text []byte, ends []int) ([]byte, []int) {
 	if cap(text) > maxSpare {
 		text = nil
 	}
-	o.mu.Lock()
-	written := o.afterLast
-	o.afterLast, o.isWriting = nil, false
-	o.mu.Unlock()
-	callAll(written)
-
 	o.mu.Lock()
 	for len(o.ends) == 0 && !o.isClosed {
 		o.changed.Wait()
@@ -107,6 +70,5 @@ func (o *outbox) next(text []byte, ends []int) ([]byte, []int) {
 	defer o.mu.Unlock()
 	ready, at := o.text, o.ends
 	o.text, o.ends = text[:0], ends[:0]
-	o.afterLast, o.afterText, o.isWriting = o.afterText, nil, true
 	return ready, at
 }

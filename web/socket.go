@@ -52,7 +52,7 @@ func serveSocket(w http.ResponseWriter, r *http.Request, s *session) error {
 	s.watch(conn)
 
 	if context.Cause(s.ctx) == errStopping {
-		s.sendBacklog(conn, left)
+		s.sendBacklog(left)
 	}
 	s.close(context.Cause(s.ctx))
 	select {

@@ -1,12 +1,9 @@
 package topics
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"runtime"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -124,65 +121,6 @@ func TestFrozenPageHoldsFewMessages(t *testing.T) {
 	})
 }
 
-// A slowLine buffers what the server writes, and passes on 20 kB a second. Closing it discards the rest, as a TCP reset does.
-type slowLine struct {
-	net.Conn
-	buffer chan []byte
-}
-
-func (s *scene) newSlowLine(c net.Conn) net.Conn {
-	l := slowLine{c, make(chan []byte, 1000)}
-	go func() {
-		for {
-			select {
-			case b := <-l.buffer:
-				if taking(time.Duration(len(b))*time.Second/20_000)(s.Context(), 0) == nil {
-					_, _ = c.Write(b)
-				}
-			case <-s.Context().Done():
-				return
-			}
-		}
-	}()
-	return l
-}
-
-func (l slowLine) Write(b []byte) (int, error) {
-	for part := range slices.Chunk(bytes.Clone(b), 4000) {
-		l.buffer <- part
-	}
-	return len(b), nil
-}
-
-// A stop waits until the messages that it has written have reached a page that makes progress. It waits neither for a page that
-// has stopped reading, nor for the answers of one that has received everything.
-func TestStopWaitsUntilPageHasReceived(t *testing.T) {
-	for _, page := range []string{"slow line", "frozen", "slow answers"} {
-		t.Run(page, func(t *testing.T) {
-			inOneWayScenesAt(t, places[3:], func(s *scene) {
-				b, r, most := &burst{count: pageWindow, size: 1000}, &reader{line: s.newSlowLine}, 2*time.Second
-				switch page {
-				case "slow line":
-					most = 9 * time.Second
-				case "frozen":
-					r.onRead = func() { _ = taking(time.Hour)(s.Context(), 0) }
-				case "slow answers":
-					r.line, r.before = nil, taking(500*time.Millisecond)
-				}
-				s.must(vatwork.Publish(s.Context(), s.host, "match", gameapi.NewMatch(b)))
-				s.openPage(r, vatwork.Find[gameapi.Match](s.from, "match"), "spectate", gameapi.RegisterSchema)
-				time.Sleep(500 * time.Millisecond)
-				s.stopWebServer(most)
-				if page == "slow line" {
-					time.Sleep(time.Millisecond)
-					s.wantValues(r, countTo(pageWindow))
-				}
-				s.wantDeadLetters(0)
-			})
-		})
-	}
-}
-
 // A teller sends a burst to a callback whose interface has a streaming method, and which thus has a large mailbox.
 type teller struct{ api.ReceiverServer }
 
@@ -210,5 +148,30 @@ func TestStopIgnoresHeartbeats(t *testing.T) {
 		if err := s.host.Close(); !strings.Contains(fmt.Sprint(err), "50 ") || time.Since(began) > 3*time.Second {
 			s.Errorf("Close() = %v after %v, want a quick report of 50 messages", err, time.Since(began))
 		}
+	})
+}
+
+// A sender's stop waits for a page's handlers, which may still call it.
+func TestStopWaitsForHandlersOfFarPage(t *testing.T) {
+	inOneWayScenesAt(t, places[4:], func(s *scene) {
+		r := &reader{before: taking(3 * time.Second)}
+		s.must(vatwork.Publish(s.Context(), s.host, "match", gameapi.NewMatch(&burst{count: 2, size: 10})))
+		s.openPage(r, vatwork.Find[gameapi.Match](s.from, "match"), "spectate", gameapi.RegisterSchema)
+		s.must(r.wait())
+		s.must(s.host.Close())
+		s.wantValues(r, countTo(2))
+	})
+}
+
+// A web server's stop doesn't wait for a page's answers. Nor does it take the unanswered messages for delivered: the page may be offline.
+func TestUnansweredMessagesAreDeadLetters(t *testing.T) {
+	inOneWayScenesAt(t, places[3:], func(s *scene) {
+		r := &reader{before: taking(time.Hour)}
+		s.must(vatwork.Publish(s.Context(), s.host, "match", gameapi.NewMatch(&burst{count: 20, size: 10})))
+		s.openPage(r, narrowIf(s, true, vatwork.Find[gameapi.Match](s.from, "match")), "spectate", gameapi.RegisterSchema)
+		time.Sleep(time.Second)
+		s.stopWebServer(time.Second)
+		time.Sleep(time.Second)
+		s.wantDeadLetters(20)
 	})
 }

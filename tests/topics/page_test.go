@@ -48,9 +48,6 @@ func (s *scene) openPage(r *reader, x ref.Object, method string, register func(*
 	ctx, cancel := context.WithCancel(s.Context())
 	dial := func(context.Context, string, string) (net.Conn, error) {
 		near, far := net.Pipe()
-		if r.line != nil {
-			far = r.line(far)
-		}
 		listener <- far
 		return near, nil
 	}
@@ -194,37 +191,14 @@ func TestStopEndsEndlessSubscription(t *testing.T) {
 	}
 }
 
-// A frozen page doesn't fail the stop of either node: the messages that were written to it count as delivered.
-func TestStopWithFrozenPage(t *testing.T) {
-	for _, isNarrowed := range []bool{false, true} {
-		for _, stopsHost := range []bool{false, true} {
-			inOneWayScenesAt(t, places[3:], func(s *scene) {
-				topic, r := new(vat.Topic[uint32]), &reader{before: taking(time.Hour)}
-				s.offer(topic)
-				s.openPage(r, narrowIf(s, isNarrowed, vatwork.Find[ticker.Ticker](s.from, "prices")), "subscribe", ticker.RegisterSchema)
-				time.Sleep(time.Second)
-				for range 2 { // The later ones travel in a batch.
-					publish(topic, countTo(pageWindow/2))
-					time.Sleep(time.Second)
-				}
-				if stopsHost {
-					s.from = s.host
-				}
-				s.stopWebServer(3 * time.Second)
-				s.wantDeadLetters(0)
-			})
-		}
-	}
-}
-
-// The values that a frozen page had no room for are reported.
+// The values that a frozen page hasn't answered, or had no room for, are reported.
 func TestStopReportsUnsentValues(t *testing.T) {
 	inOneWayScenesAt(t, places[3:4], func(s *scene) {
 		topic := new(vat.Topic[uint32])
 		s.offer(topic)
 		s.subscribe(taking(time.Hour))
-		publish(topic, countTo(pageWindow+76))
-		if err := s.host.Close(); !strings.Contains(fmt.Sprint(err), "76 values of topics were dropped") {
+		publish(topic, countTo(200))
+		if err := s.host.Close(); !strings.Contains(fmt.Sprint(err), "200 values of topics were dropped") {
 			s.Errorf("Close() = %v", err)
 		}
 	})

@@ -3,7 +3,6 @@ package topics
 import (
 	"context"
 	"flag"
-	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -102,8 +101,6 @@ type reader struct {
 	vanish func() // closes its connection; nil for a local one
 	ping   func() // makes a page send something
 	onRead func() // is called when a page has read a value from its connection; may be nil
-
-	line func(net.Conn) net.Conn // wraps the server's end of a page's connection; may be nil
 
 	mu  sync.Mutex
 	got []uint32

@@ -12,6 +12,9 @@ import (
 // The rest of a closed topic is work, though, for as long as the page keeps taking values.
 // Calls that peers have made through this vat are left alone: they may have been handed off, and then outlast it.
 
+// pagePatience is how long a stop waits for a page's next answer, like a topic waits for a subscriber that is leaving.
+const pagePatience = time.Second
+
 // pageSubscriptions describes the calls that pages have made on such methods.
 type pageSubscriptions struct {
 	hasAny bool
@@ -42,10 +45,10 @@ func (q *Sequence) pageSubscriptions() (all pageSubscriptions) {
 // PageAnswered implements engine.Stopper.
 func (q *Sequence) PageAnswered(page capability.Page) { q.pageAnswers.Store(page, time.Now()) }
 
-// isAnswering reports whether a page has answered a call within engine.PagePatience, during the stop.
+// isAnswering reports whether a page has answered a call within pagePatience, during the stop.
 func (q *Sequence) isAnswering(page capability.Page) bool {
 	at, hasAnswered := q.pageAnswers.Load(page)
-	return hasAnswered && time.Since(at.(time.Time)) < engine.PagePatience
+	return hasAnswered && time.Since(at.(time.Time)) < pagePatience
 }
 
 // cancelPageSubscriptions fails the calls of pageSubscriptions. The pages subscribe again at another node.

@@ -182,9 +182,6 @@ func (q *Sequence) AnswerStatus(call *session.Call) {
 	q.peers.of(call.From).isStopping = isStopping
 	isThorough := asksThoroughly(call)
 	var longLived, unbegun, finite []byte
-	if isStopping {
-		engine.ExcuseStalledPages(call.From)
-	}
 	for id, r := range call.From.OpenAnswers() {
 		w, c := engine.WorkOf(r), r.Place().Call
 		if isThorough {
