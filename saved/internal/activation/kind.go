@@ -57,12 +57,18 @@ type reminderBackend interface {
 	BeginReminder(ctx context.Context, name string) (due time.Time, end func(), err error)
 }
 
-type dueKey struct{}
+// A Reminder is one whose method is running.
+type Reminder struct {
+	Name string // "" for Wake
+	Due  time.Time
+}
 
-// ReminderDue returns since when the reminder whose method runs with ctx has been due.
-func ReminderDue(ctx context.Context) (due time.Time, isReminder bool) {
-	due, isReminder = ctx.Value(dueKey{}).(time.Time)
-	return due, isReminder
+type reminderKey struct{}
+
+// ReminderOf returns the reminder whose method runs with ctx.
+func ReminderOf(ctx context.Context) (rem *Reminder, isReminder bool) {
+	rem, isReminder = ctx.Value(reminderKey{}).(*Reminder)
+	return rem, isReminder
 }
 
 // WithWake adds the methods that deliver a durable object's reminders.
@@ -73,7 +79,7 @@ func WithWake(methods []server.Method, handle func(ctx context.Context, reminder
 			return err
 		}
 		defer end()
-		return handle(context.WithValue(ctx, dueKey{}, due), reminder)
+		return handle(context.WithValue(ctx, reminderKey{}, &Reminder{Name: reminder, Due: due}), reminder)
 	}
 	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, call *server.Call) error {
 		name, err := call.Args().Ptr(0)
@@ -112,6 +118,13 @@ func (o *Object) CheckReminder(name string) error {
 		return nil
 	}
 	return c.server.checkReminder(name)
+}
+
+// IsOpening reports whether the open function has not returned yet.
+func (a *Activation) IsOpening() bool {
+	a.reminders.mu.Lock()
+	defer a.reminders.mu.Unlock()
+	return a.reminders.server == nil
 }
 
 // opened checks the reminders that the open function has set.

@@ -16,7 +16,8 @@ func TestReminderFormat(t *testing.T) {
 		"\x00":                             {},
 		"\x02" + next:                      {attempts: 2, next: time.Unix(0, 9)},
 		"\x02\x00\x00\x00\x00\x00\x01\x05": {attempts: 2, delay: 0x105},
-		"\x02" + next + "\x81\x00\x00\x00\x00\x00\x00": {attempts: 2, next: time.Unix(0, 9), delay: 1 << 48 * time.Microsecond},
+		"\x02" + next + "\x81\x00\x00\x00\x00\x00\x00":     {attempts: 2, next: time.Unix(0, 9), delay: 1 << 48 * time.Microsecond},
+		"\x02" + next + "\x00\x00\x00\x00\x00\x01\x05\x01": {attempts: 2, next: time.Unix(0, 9), delay: 0x105, isMoved: true},
 	} {
 		rem.id, rem.at = strings.Repeat("i", idBytes), time.Unix(5, 0)
 		if got := rem.value(); string(got) != want {
@@ -28,16 +29,10 @@ func TestReminderFormat(t *testing.T) {
 	}
 }
 
-// TestReminderWithFlag reads the values to which release c421609b has appended a byte.
+// TestReminderWithFlag reads the value that release c421609b stores for a reminder that was canceled while it ran.
 func TestReminderWithFlag(t *testing.T) {
-	const next = "\x00\x00\x00\x00\x00\x00\x00\x09"
-	for value, want := range map[string]reminder{
-		"\x02\x01": {attempts: 2},
-		"\x02" + next + "\x00\x00\x00\x00\x00\x01\x05\x01": {attempts: 2, next: time.Unix(0, 9), delay: 0x105},
-	} {
-		want.id, want.at = strings.Repeat("i", idBytes), time.Unix(5, 0)
-		if got := parseReminder(database.Entry{Key: want.key(), Value: []byte(value)}); got != want {
-			t.Errorf("%q is read as %+v, want %+v", value, got, want)
-		}
+	want := reminder{id: strings.Repeat("i", idBytes), at: time.Unix(5, 0), attempts: 2}
+	if got := parseReminder(database.Entry{Key: want.key(), Value: []byte("\x02\x01")}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
