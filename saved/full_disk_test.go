@@ -138,18 +138,19 @@ func TestFullDiskIsReported(t *testing.T) {
 	})
 }
 
-// TestSyncExplainsOwnRefusal checks only the error of Sync, after a write that is too large.
+// TestSyncExplainsOwnRefusal lets a method go on after a write that is too large. Its later errors have the cause.
 func TestSyncExplainsOwnRefusal(t *testing.T) {
 	atVenue(t, ServeOptions{}, func(v *venue) {
-		var ofWrite, ofSync error
+		var ofWrite, ofNext, ofSync error
 		v.say = func(ctx context.Context, _ *booth, _ string) (uint32, error) {
 			ofWrite = StartWrite(ctx, Recipe(chat.Recipe{Title: strings.Repeat("x", 2*MaxRecipeBytes)}))
-			ofSync = Sync(ctx)
+			ofNext, ofSync = StartWrite(ctx), Sync(ctx)
 			return 0, nil
 		}
 		if _, err := boothAt(v.door, "a").Say(v.Context(), ""); err == nil || ofWrite == nil {
 			v.Fatalf("Say() = %v, and StartWrite() = %v", err, ofWrite)
 		}
+		wantError(v.T, ofNext, ofWrite.Error())
 		wantError(v.T, ofSync, ofWrite.Error())
 	})
 }

@@ -115,5 +115,9 @@ func TestOutsidersGetHalfOfTheKeys(t *testing.T) {
 		}
 		time.Sleep(age + 15*time.Second)
 		wantAdmitted("later", guest, 5)
+		v.sim.Kill(v.sim.Node("host"))
+		time.Sleep(age + time.Second)
+		v.sim.Restart("host")
+		wantAdmitted("after a downtime", guest, 5)
 	})
 }
