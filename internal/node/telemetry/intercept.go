@@ -28,7 +28,8 @@ func init() {
 	for _, m := range slices.Concat(control.ControlMethods(nil, nil), insightapi.InsightMethods(nil, nil), owners.OwnersMethods(nil, nil),
 		benchmark.MemberMethods(nil, nil), benchmark.BrokerMethods(nil, nil), benchmark.TargetMethods(nil, nil), benchmark.RunMethods(nil, nil),
 		directoryapi.PeerMethods(nil, nil), directoryapi.PublicationMethods(nil, nil), directoryapi.WatcherMethods(nil, nil),
-		storeapi.HostMethods(nil, nil), storeapi.SlotMethods(nil, nil), storeapi.StoreMethods(nil, nil), storeapi.AdminMethods(nil, nil)) {
+		storeapi.HostMethods(nil, nil), storeapi.SlotMethods(nil, nil), storeapi.StoreMethods(nil, nil), storeapi.AdminMethods(nil, nil),
+		storeapi.GrantsMethods(nil, nil)) {
 		internalInterfaces[m.InterfaceID] = true
 	}
 }
