@@ -16,10 +16,6 @@ interface Ledger {
 interface Ticker {
   publish @0 ();
   subscribe @1 (listener :Listener);
-
-  join @2 (listener :Listener);
-  leave @3 ();
-  # These begin and end a subscription that outlasts its call.
 }
 
 interface Listener {

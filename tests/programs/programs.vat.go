@@ -115,25 +115,10 @@ func (x Ticker) Subscribe(ctx context.Context, listener Listener) error {
 	return ref.Run(c)
 }
 
-func (x Ticker) Join(ctx context.Context, listener Listener) error {
-	c := ref.Begin(ctx, x.Ref, &ticker_join, capnp.ObjectSize{PointerCount: 1}, 0)
-	c.Params().SetRef(0, listener.Ref)
-	return ref.Run(c)
-}
-
-// These begin and end a subscription that outlasts its call.
-func (x Ticker) Leave(ctx context.Context) error {
-	c := ref.Begin(ctx, x.Ref, &ticker_leave, capnp.ObjectSize{}, 0)
-	return ref.Run(c)
-}
-
 // TickerServer has the methods of an object.
 type TickerServer interface {
 	Publish(ctx context.Context) error
 	Subscribe(ctx context.Context, listener Listener) error
-	Join(ctx context.Context, listener Listener) error
-	// These begin and end a subscription that outlasts its call.
-	Leave(ctx context.Context) error
 }
 
 // NewTicker returns a reference to a new object, which runs its calls one at a time.
@@ -154,17 +139,6 @@ func TickerMethods(all []ref.Method, s TickerServer) []ref.Method {
 				return err
 			}
 			return s.Subscribe(ctx, listener)
-		}),
-		ref.Handle(&ticker_join, func(ctx context.Context, c *ref.Incoming) error {
-			p := c.Params()
-			listener := Listener{Ref: p.Ref(0)}
-			if err := p.Err(); err != nil {
-				return err
-			}
-			return s.Join(ctx, listener)
-		}),
-		ref.Handle(&ticker_leave, func(ctx context.Context, _ *ref.Incoming) error {
-			return s.Leave(ctx)
 		}),
 	)
 }
@@ -232,8 +206,6 @@ var (
 	ledger_record    = capnp.Method{InterfaceID: 0xc47b1861b83b9ee3, MethodID: 0, InterfaceName: "programs.capnp:Ledger", MethodName: "record"}
 	ticker_publish   = capnp.Method{InterfaceID: 0xed7cd6ab073246d2, MethodID: 0, InterfaceName: "programs.capnp:Ticker", MethodName: "publish"}
 	ticker_subscribe = capnp.Method{InterfaceID: 0xed7cd6ab073246d2, MethodID: 1, InterfaceName: "programs.capnp:Ticker", MethodName: "subscribe"}
-	ticker_join      = capnp.Method{InterfaceID: 0xed7cd6ab073246d2, MethodID: 2, InterfaceName: "programs.capnp:Ticker", MethodName: "join"}
-	ticker_leave     = capnp.Method{InterfaceID: 0xed7cd6ab073246d2, MethodID: 3, InterfaceName: "programs.capnp:Ticker", MethodName: "leave"}
 	listener_tick    = capnp.Method{InterfaceID: 0x8f4ceacf71d207ea, MethodID: 0, InterfaceName: "programs.capnp:Listener", MethodName: "tick"}
 )
 
@@ -243,18 +215,17 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqsVl1oHNUXP2c+9qb9J//1dtKSVmRtSakNdJumUu2KzDYaa8uWZrarUQRxsrmk0+xHMjNrW9saROoHftQHUdoHIS/SWmxpsGjQaAnGD2oppCBS8EkipVDF
-B0HFOHJndmYnu91kA77d3XPO75zzu+f87nTOCklpS8u7BATtCTni6HvH33p+euwa4DIQFFl6TpkU+0B0tl2dHutfY8wBjYoVJ0BFk8aV30QCoNwSX1YelAiA
-03qjefDj1Ve+AG0VCgD8v63fSmsQUNkhHQR0lv917u2T1g0H6Cos269I6xAkZ/OBQ30nXrt8vhwqI7e9Kq/jsdPSeUBnKjv+/lfXPpoMxb4hd/DYn9574BO9
-7ciXNTVOyuPKcZnX+IK8UznDT07yzYPH/5x9+kwIZkJ2S9jVfkS/vvfnd0KWSS/BzCNd5Oz3R2/VJDAi48pFDrv1gkxQeSzCM2yYEo+9NPPUyRAOi7g44uX2
-QxMT3adDFiPSxS2z5452nnq944Jn8bq/EEnw7vWICugMkfsypwa/uR4KvRjp5qF/9KmfvfLi3ZfCoXORFTz0Qzc0Nn3n/RtGz34aCkWyhoeuGPlafejxg+Hr
-kF3LP/8/3PP3VOl05f9lxOXoJpkZuXozdaKGie1kSkHCqZ6L7FTW85MztqPYs6P5h19Ba0Mf5zBxr3Qj4ZWNff77M53bMj8CbfPtx4jL1B7pf9+d3fjLJdCi
-iJVE3EWZJB8oJTfViItiM8u2Ng+bQnHQ1PP85B3isaw+XBjWWhFDY7w2EZqXuxKhu12dCLW3cnelBrqyS+0rmkPMVFNsYJCZasbIDjHTSRmWzQrMBIDYPlu3
-mePnBjXuJg+KE6uLc82JvmKU4/Yiak2iHFoh9FeFbukCga4niMGOoL8KdHUCBNpCYpatm3YS1f16YSDHktiLGJSCfqqY20JQkVyvIu4VdxHbe3VTz6OlNYkS
-gIQAdOM6AK1dRK1TQIrYyi+WbuoA0O4RUbtXQHKg2I8yCCgDRnN6gfk/goLEepnEvLWk6tLMKuVE21oYmXuRnN0otEehX4/WHHTewztPiqilQp3v4p0/LKLW
-KyAKrVy66J5uAO1REbVMFRuGzfL+j9Fh/XCuqA9gCwjYUp+dSjlEzy+xh6DzhbHTzIqWwgTVmdUUi/Lh57MqubPqSyn6ykkpn0eZqCbLFs2B289hKubu0GKt
-eJsW95CC8ajupMarEZbmB9VlqcatIZYyRjRb3ug7XJb85wB99acj3SBQxjfal3305Z0+mQaBagSFQNfR12/a0wEC3U5QDIQbwRfqTVwl1pLR4VJ/zrD2J9Gx
-Sv1W1jT6AVkSoweKRiGJsRzTn62jD5mYJ2qLkOdJX7ycJ6C8mrwat6jZwM1URQWcL4KeZjGr1MCKl8N8Zlh7b4wLnKVJwZa37AbQmkXU2gR0chV9R1p5HACR
-3mZja9BVVz6XXlVaZda8tpfX9fQcwc+wYAI+Ap6iWwD/acsVZGy0WzfEKx+tBXEDlW8M2J3woJg6wBUnMb804LpvTo0XaURSDdWjuyKq/kcT+h9HlHa4ohq1
-jezQ/NVtCmDKl7bwHPhucY4UvHChQUiHBqG8WwxwoO4LXgPYkPrOC6qvvtVuDanvPpvoNvPYDNri73GTiFqrgKPZ/XphkNW25Kvgvij/jvs3AAD//620UPU=
+eNqUVV9oHNUXPmfuzE76+2VZLpOUpBCWlhRNwG0SpYUV2U2w9g9bmrvZkgdBnOxekmk22TgzodVW86R98E8VRGgfhLyItdjSoGgf/EOwIlQpTalooU8SKQX1
+yYcKMnJn9s5OdjvN5u0u55zvfN+355wZqih5dTi5LwEKO6glPPPoyruvXVu+BbgNFOMYecVIkkkg3t4b15andlj/Ak2RRhKgsUxWjFGiAxjPkDPG2+Lldd3r
+nP6i96dvgG1HBUDVAZ7sVXcgoPEeOQHo/e+fS++fc+55QLdjPd6n7kJQvT3HT06effP65XqphiL2q4ih0a1eBvRWyysffX/rs68itXfVQVH724dPf2n2nPqu
+hWNSWzFui0zjpnrAeCBeXv6dE68/WH/hQgRmm+ZTONR/yrxz9PcPIpGk5jdYe25Ev/jz6T9aGljaiqFpogFqZ4xj4uU9tkpefWPt+XMRGB7AkOv9J69eHfs4
+ErG0ERFZv3R66Pxbg1eCSCD+ipYV4k0tB+jN6vtK56d/uBMp/VwbE6X39bWXbtwvnG3htq6tGp/63C5oB4ybPrfl0dr+0c5f/gLWgxJnd8I3+bbfZ/nrv18c
+2lu6C7RHxgcSPvkj6v9/vDjw57fAUoiNRr67VuITY2dCvPoSAsXljuvsWbCV2rRtzolX8Miky+bC/ALrQowM1s5s5B/sy0bc7s1G5HUfbnCg3SO5yZo9y+1c
+gVemuZ0rWeVZbnsFy3H5PLcBID3hmi73ZG/IZfzmITnSTM4PZydrKYE7jsg6iBYZapTDS4dHQKG7dcRwalEOJ+3NgkKTetpxTdvNY27GnK9UeR7HEUMqKFul
+fQkhIy2OkcjK+Ij946ZtzqHDOogKoCIAHdgFwPoJsiEFKWKX+GPpE4MA7HGC7CkF9eO1KdRAQQ0wVTXnufwREiJxncicsyV2Re4sVonrPBpZZOlVt13owELJ
+h3WGyvcL5XmCrBBRfkgof5YgG1cQlS5xTOiRMQB2kCArNblhuXxO/lhaMF+u1swKJkHBZLw7DTq6ObdFDaHyR2MXuZNajBoUM6sFnhLDL2ZV9WdVHjeUt4xS
+MY+anrN5uWZXHj6HhbS/Q5tJCTYtEyCF49GspCWrHZc2FsW61JLWlkslK1XesNHyQqM8yHR4TG60vMQoLy7tLYJCqb60sDhVtZyZPHrO4pRTtq0pwJjFLqWD
+a7SJ6uBmZerAoVfNqlvSUnYbljZVhWZtgl7kaWexjd2sl0kreP94Wlwmh6nheiYPA7BOgqxHQa/aOMxIG1cdEOlDVq0FPeffva2zKua4s0F2R2xmkAiyQ8yg
+WrlAR2Pn5DcV5beT0kF/51KuVZ7dOCAdIUzdjc26BWkZgRQewIjDxYjD9X+QA1ZiD3wLYFvLuaEofjmb09pazglXN10euBnKEue6gyDrUnCpPGPOT/NWSXLX
+JlLiM/9fAAAA//+ogIhz
 `

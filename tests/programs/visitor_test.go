@@ -22,16 +22,16 @@ func (v *visitor) Tick(context.Context, int64) error {
 	return nil
 }
 
-func (t *ticker) Join(ctx context.Context, listener Listener) error {
-	ctx, t.leave = context.WithCancel(context.WithoutCancel(ctx))
-	go func() { _ = t.serve(ctx, &t.forVisitor, listener) }()
-	return nil
+// A lobby is a Ticker that subscribes the visitor in a goroutine, and returns.
+type lobby struct {
+	*ticker
+	leave chan func() // gets the function that ends the subscription
 }
 
-func (t *ticker) Leave(context.Context) error {
-	if t.leave != nil { // The ticker may have restarted.
-		t.leave()
-	}
+func (l lobby) Subscribe(ctx context.Context, listener Listener) error {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	l.leave <- cancel
+	go func() { _ = l.serve(ctx, &l.forVisitor, listener) }()
 	return nil
 }
 
@@ -39,15 +39,18 @@ func (t *ticker) Leave(context.Context) error {
 func (w *world) visit() {
 	defer w.locked(func() { w.open-- })
 	host, client, v := w.sim.Node(w.hostName(0)), w.sim.Dial("visitor"), &visitor{world: w}
-	source := vatwork.Find[Ticker](client, "ticker")
+	l := lobby{&ticker{world: w}, make(chan func(), 1)}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
+	if vatwork.Publish(ctx, host, "lobby", NewTicker(l)) != nil || vatwork.Find[Ticker](client, "lobby").Subscribe(ctx, NewListener(v)) != nil {
+		return // The node has stopped.
+	}
 	w.add("visitor.late", 0)
-	_ = source.Join(ctx, NewListener(v)) // An actor is gone with its node.
 	time.Sleep(5 * time.Second)
 	if w.Visitor == "disconnects" {
 		_ = client.Vat().Close()
-	} else if source.Leave(ctx) == nil {
+	} else {
+		(<-l.leave)()
 		time.AfterFunc(2*time.Second, func() { v.hasLeft.Store(true) })
 	}
 	time.Sleep(7 * time.Second)

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
 )
 
 var playFlag = flag.String("play", "", "for TestCompare's child processes: play the plan on stdin, and write the result to this `file`")
@@ -51,6 +52,8 @@ type world struct {
 	sim   *nodetest.Simulation
 	front *vatwork.Node
 	began time.Time
+
+	forVisitor vat.Topic[int64] // gets a value whenever the ticker publishes one
 
 	// These are for TestBystander.
 	over     chan struct{}                 // ends the methods that hang
