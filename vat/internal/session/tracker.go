@@ -17,10 +17,10 @@ type tracker struct {
 	isAborted bool
 	waiters   []func(doubt error) // doubt is nil if the call has ended everywhere
 
-	next      *tracker     // in trackingNext
-	request   *question    // in trackingPeer: the open rpc.Track, if it isn't aborted yet
-	delegator *Response    // see Delegate; may be nil
-	canceled  func() error // likewise
+	next      *tracker   // in trackingNext
+	request   *question  // in trackingPeer: the open rpc.Track, if it isn't aborted yet
+	delegator *Response  // see Delegate; may be nil
+	contexts  Delegation // likewise
 }
 
 type trackerState uint8
@@ -71,11 +71,21 @@ func (r *Response) isCallback() bool {
 	return c != nil && c.isCallback
 }
 
+// A Delegation tells how a tail call that its method waits for is canceled.
+type Delegation struct {
+	Call func() error // returns the error of the call's context
+	// Bound returns that of the context to which a relay has bound the method, and may be nil. A revocation ends it first, so the
+	// method can give up and return before the membrane is revoked.
+	Bound func() error
+}
+
+func (d Delegation) isRevoked() bool { return d.Bound != nil && d.Bound() != nil }
+
 // Delegate records that the method of r waits for a tail call, and returns its results. The method's context normally cancels
-// that call, and then trackers have to wait for it, too. canceled returns the error of the call's context.
-func (r *Response) Delegate(call *Response, canceled func() error) {
+// that call, and then trackers have to wait for it, too.
+func (r *Response) Delegate(call *Response, d Delegation) {
 	t := r.vat.trackerFor(call)
-	t.delegator, t.canceled, r.vat.delegates[r] = r, canceled, t
+	t.delegator, t.contexts, r.vat.delegates[r] = r, d, t
 }
 
 // Delegated returns the results that Delegate has recorded for r, or nil.
@@ -84,6 +94,15 @@ func (r *Response) Delegated() *Response {
 		return t.response
 	}
 	return nil
+}
+
+// hasRevokedDelegate reports whether the method behind r has a tail call that a revocation has canceled, and that may not have ended.
+func (r *Response) hasRevokedDelegate() bool {
+	for r.source != nil {
+		r = r.source
+	}
+	t := r.vat.delegates[r]
+	return t != nil && t.contexts.isRevoked()
 }
 
 // followTracker is called when r is closed, before it releases its source and its question.
@@ -104,7 +123,7 @@ func (t *tracker) follow() {
 		q = v.pipelined[r]
 	}
 	switch delegate := v.delegates[r]; {
-	case len(t.waiters) == 0:
+	case len(t.waiters) == 0 && !t.contexts.isRevoked():
 		t.finish(nil)
 	case r.source != nil && !r.source.isCallback():
 		t.state = trackingNext
@@ -113,7 +132,7 @@ func (t *tracker) follow() {
 		t.state = trackingNext
 		t.next = v.track(delegate.response, t.isAborted, t.finish)
 		v.afterCancel(func() {
-			if delegate.canceled() == nil { // The program has detached the call, as with context.WithoutCancel.
+			if delegate.contexts.Call() == nil { // The program has detached the call, as with context.WithoutCancel.
 				t.finish(nil)
 			}
 		})
