@@ -224,7 +224,9 @@ func (w *world) checkWrites() {
 		return err
 	})
 	for _, r := range w.items(0, probeItem) {
-		if r.succeeded() && !slices.Contains(written, r.item) {
+		// A simulation can't kill goroutines. Those of a crashed node go on calling each other, but their writes reach no disk.
+		isAfterOwnCrash := w.cell.has(local, crash) && r.returned.After(w.timeAt(w.load.eventAt))
+		if r.succeeded() && !isAfterOwnCrash && !slices.Contains(written, r.item) {
 			w.violated("the acknowledged write of item %d is gone: %v", r.item, err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 type record struct {
 	item       uint32
 	sent       time.Time
+	returned   time.Time
 	isReturned bool  // the call returned, or the message or stream item was accepted
 	err        error // of the sender
 	begins     []begin
@@ -57,7 +58,7 @@ func (l *ledger) update(item uint32, f func(*record)) {
 }
 
 func (l *ledger) returned(item uint32, err error) {
-	l.update(item, func(r *record) { r.isReturned, r.err = true, err })
+	l.update(item, func(r *record) { r.isReturned, r.returned, r.err = true, time.Now(), err })
 }
 
 func (l *ledger) begin(item uint32, node string) {
