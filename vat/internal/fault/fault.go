@@ -43,11 +43,10 @@ func Outcome(err error, isRefused bool) *rpc.Exception {
 	return ExceptionOf(err).AfterRun()
 }
 
-// MarkReturned adds errcode.ReturnedID to err if that is disconnected, or has the code errcode.Gone.
+// MarkReturned adds errcode.ReturnedID to err if that is disconnected.
 func MarkReturned(err error) error {
 	e, mark := *ExceptionOf(err), rpc.Detail{ID: errcode.ReturnedID}
-	isGone := slices.Contains(e.Details, rpc.Detail{ID: errcode.CodeID, Data: errcode.Gone})
-	if e.Type != rpc.Disconnected && !isGone || slices.Contains(e.Details, mark) {
+	if e.Type != rpc.Disconnected || slices.Contains(e.Details, mark) {
 		return err
 	}
 	e.Details = append(slices.Clip(e.Details), mark)
