@@ -71,10 +71,10 @@ func (r *Response) isCallback() bool {
 	return c != nil && c.isCallback
 }
 
-// A Delegation tells how a tail call that its method waits for is canceled.
+// A Delegation has the Err methods of the contexts that can cancel a tail call while its method waits for it.
 type Delegation struct {
 	Call func() error // returns the error of the call's context
-	// Bound returns that of the context to which a relay has bound the method, and may be nil. A revocation ends it first, so the
+	// Bound returns the error of the relay's context, and is nil if the method has none. A revocation cancels it first, so the
 	// method can give up and return before the membrane is revoked.
 	Bound func() error
 }
