@@ -17,6 +17,7 @@ import (
 func TestRetry(t *testing.T) {
 	lost := fmt.Errorf("wrapped: %w", exc.New(exc.Disconnected, "", "lost"))
 	busy, bad := exc.New(exc.Overloaded, "", "busy"), errors.New("bad")
+	refused := errors.Join(busy, vat.NotRun)
 	closed := errors.Join(lost, vat.ErrClosed)
 	failing := func(times int, err, last error) func(int) error {
 		return func(i int) error {
@@ -37,6 +38,11 @@ func TestRetry(t *testing.T) {
 		{"lost twice", failing(2, lost, nil), nil, 3, time.Second},
 		{"lost, then another error", failing(1, lost, bad), bad, 2, time.Second},
 		{"busy", failing(100, busy, nil), busy, 1, 0},
+		{"refused", failing(100, refused, nil), vat.NotRun, 1, 0},
+		{"lost, then refused twice", func(i int) error { return []error{lost, refused, refused, nil}[i-1] }, nil, 4, time.Second},
+		{"lost, then refused for ever", failing(1, lost, refused), busy, 10, 30 * time.Second},
+		{"lost, then overloaded in the method", failing(1, lost, busy), busy, 2, time.Second},
+		{"lost, then refused for another reason", failing(1, lost, errors.Join(bad, vat.NotRun)), bad, 2, time.Second},
 		{"the vat is closed", failing(100, closed, nil), vat.ErrClosed, 1, 0},
 		{"lost for ever", failing(100, lost, nil), lost, 10, 30 * time.Second},
 		{"lost after a long time, often", func(i int) error {
