@@ -40,6 +40,21 @@ func TestAllChecksAreListed(t *testing.T) {
 	}
 }
 
+// TestMissingToolFailsCI runs a check that passes and one that lacks its tool.
+func TestMissingToolFailsCI(t *testing.T) {
+	if exec.Command("bash", "-c", "type mapfile").Run() != nil {
+		t.Skip("needs bash 4")
+	}
+	for install, want := range map[string]string{"": "1 passed, 0 failed, 1 skipped\n", "1": "1 passed, 1 failed\n"} {
+		cmd := exec.Command("bash", "-c", "gofmt() { :; }; mkdocs() { false; }; source ./check gofmt site", "./check")
+		cmd.Dir, cmd.Env = repository(t), append(os.Environ(), "INSTALL_TOOLS="+install)
+		out, err := cmd.Output()
+		if !strings.HasSuffix(string(out), want) || (err != nil) != (install != "") {
+			t.Errorf("with INSTALL_TOOLS=%s: error %v, want the last line %q in:\n%s", install, err, want, out)
+		}
+	}
+}
+
 // TestLongChecksResume runs the script check in a repository with two long checks. The second one runs the commands in $B.
 func TestLongChecksResume(t *testing.T) {
 	if exec.Command("bash", "-c", "type git mapfile").Run() != nil {
