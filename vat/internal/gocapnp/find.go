@@ -8,6 +8,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -81,6 +82,30 @@ func (a *Adapter) Target(c capnp.Client) graph.Destination {
 		return a.follow(c.AddRef(), s.AddRef())
 	}
 	return a.objectOf(s, c)
+}
+
+// FindField implements engine.Clients.
+func (a *Adapter) FindField(answer *capnp.Answer, path rpc.Path) graph.Destination {
+	ops := opsOf(path)
+	if c := lookUp[*call](answer.Metadata(), callKey{}); c != nil {
+		if client, ok := c.promise.TakeField(ops); ok {
+			return a.Find(client)
+		}
+	}
+	future := answer.Future()
+	for _, op := range ops {
+		future = future.Field(op.Field, nil)
+	}
+	return a.Find(future.Client())
+}
+
+// opsOf is the reverse of pathOf.
+func opsOf(path rpc.Path) []capnp.PipelineOp {
+	ops := make([]capnp.PipelineOp, path.Len())
+	for i := range ops {
+		ops[i].Field = path.Field(i)
+	}
+	return ops
 }
 
 // fieldOf returns the field that s stands for, if its call was made through this vat.

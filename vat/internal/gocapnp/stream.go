@@ -32,12 +32,7 @@ func streamingOf(ctx context.Context, m capnp.Method, to target) streaming {
 // Stream. It is called before anybody else gets the results, which are null if c has failed.
 func (c *call) passStreamsOn(results capnp.Ptr) {
 	for key, stream := range c.streams.Range {
-		path := key.(rpc.Path)
-		ops := make([]capnp.PipelineOp, path.Len())
-		for i := range ops {
-			ops[i].Field = path.Field(i)
-		}
-		if p, err := capnp.Transform(results, ops); err == nil {
+		if p, err := capnp.Transform(results, opsOf(key.(rpc.Path))); err == nil {
 			continueStream(p.Interface().Client(), stream.(*callctx.Stream))
 		}
 	}
