@@ -126,6 +126,9 @@ func TestFullDiskIsReported(t *testing.T) {
 		if up := upFor(30); up != 0 {
 			t.Errorf("with a full disk, the database is up for %d of 30 seconds", up)
 		}
+		if db.logged(`does not accept writes" `) != 1 {
+			t.Error("want one log line about the outage, which leaves the cause to the database's error")
+		}
 		db.room.Store(1 << 20)
 		if upFor(6); upFor(10) != 10 || db.logged("accepts writes again") != 1 {
 			t.Error("the database stays down when there is room again")

@@ -2,7 +2,7 @@ package keyed
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -76,8 +76,8 @@ func (s *Service) countLoaded() (n int) {
 // databaseError returns why the node can't use its database, or nil.
 func (s *Service) databaseError() error {
 	err := s.slots.Err()
-	if err == nil && s.writability.isDown.Load() {
-		return errors.New("it does not accept writes: check its disk space")
+	if cause := s.writability.cause.Load(); err == nil && cause != nil {
+		return fmt.Errorf("it does not accept writes: %v", *cause)
 	}
 	return err
 }

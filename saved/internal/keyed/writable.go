@@ -32,8 +32,8 @@ const (
 
 // writability is what a service knows about whether its database accepts writes.
 type writability struct {
-	isDown atomic.Bool   // the last probe has failed, or writes still do
-	failed chan struct{} // has a value if a write has failed
+	cause  atomic.Pointer[error] // why the latest failed probe has failed; nil while writes are accepted
+	failed chan struct{}         // has a value if a write has failed
 
 	mu      sync.Mutex // guards largest
 	largest int        // the size of the next probe; 0 if no write has failed since the last one began
@@ -60,7 +60,7 @@ func (w *writability) takeLargest() (bytes int) {
 	return bytes
 }
 
-// watchWrites keeps isDown up to date until ctx ends.
+// watchWrites keeps s.writability up to date until ctx ends.
 func (s *Service) watchWrites(ctx context.Context) {
 	w := &s.writability
 	for {
@@ -71,18 +71,25 @@ func (s *Service) watchWrites(ctx context.Context) {
 		}
 		for size, pause := 0, firstProbePause; clock.Sleep(ctx, pause); pause = probePause {
 			largest := w.takeLargest()
-			if largest == 0 && !w.isDown.Load() {
+			if largest == 0 && w.cause.Load() == nil {
 				break
 			}
 			size = max(largest, size/4, minProbeBytes) // It shrinks, because the database may limit the size of a write.
-			if err := s.probe(ctx, size); err != nil {
-				if ctx.Err() == nil && !w.isDown.Swap(true) {
-					s.Log.Error("the database of durable objects does not accept writes: check its disk space", "err", err)
+			x := s.lowestSlot()
+			if x == nil {
+				if w.cause.Swap(nil) != nil {
+					s.Log.Info("this node has no shards, so it no longer tests whether the database of durable objects is writable")
 				}
-			} else if !w.isDown.Load() {
+				break
+			}
+			if err := x.probe(ctx, size); err != nil {
+				if ctx.Err() == nil && w.cause.Swap(&err) == nil {
+					s.Log.Error("the database of durable objects does not accept writes", "err", err)
+				}
+			} else if w.cause.Load() == nil {
 				break
 			} else if largest == 0 { // While writes still fail, a probe that happens to fit must not reset the alert.
-				w.isDown.Store(false)
+				w.cause.Store(nil)
 				s.Log.Info("the database of durable objects accepts writes again")
 				break
 			}
@@ -90,21 +97,22 @@ func (s *Service) watchWrites(ctx context.Context) {
 	}
 }
 
-// probe writes an entry and deletes it. It uses the node's lowest slot, so that the next probe replaces an entry that it
-// couldn't delete. A node without slots has nothing to write.
-func (s *Service) probe(ctx context.Context, bytes int) error {
-	var lowest *slot
+// lowestSlot returns the slot for probes, or nil if the node has none. They all use the same, so that the next probe replaces an entry
+// that the last one couldn't delete.
+func (s *Service) lowestSlot() (lowest *slot) {
 	for _, x := range s.slots.Slots() {
 		if x.Check() == nil && (lowest == nil || x.number < lowest.number) {
 			lowest = x
 		}
 	}
-	if lowest == nil {
-		return nil
-	}
+	return lowest
+}
+
+// probe writes an entry and deletes it.
+func (x *slot) probe(ctx context.Context, bytes int) error {
 	value := make([]byte, bytes)
 	rand.Read(value) // The database must not compress it.
-	db, ctx := lowest.Database, context.WithoutCancel(ctx)
+	db, ctx := x.Database, context.WithoutCancel(ctx)
 	if err := db.Set(ctx, database.Entry{Key: probeEntry, Value: value}); err != nil {
 		return err
 	}
