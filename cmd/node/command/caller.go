@@ -57,6 +57,7 @@ func (x *caller) command(cmd *cobra.Command, use func(context.Context, target) e
 
 // with calls use with the object that name stands for.
 func (x *caller) with(ctx context.Context, name string, use func(context.Context, target) error) error {
+	name = trimLink(name)
 	useClient := func(c capnp.Client) error { // takes ownership of c
 		defer c.Release()
 		if err := x.readFile(); err != nil {
@@ -90,7 +91,7 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 		return failed(x.withServer(ctx, network, address, secure, useClient))
 	case x.tls.isWanted():
 		return errors.New("--tls is for the address of a two-party server, as in tcp:127.0.0.1:4711")
-	case x.data == "" && strings.HasPrefix(strings.TrimSpace(name), saved.Scheme):
+	case x.data == "" && strings.HasPrefix(name, saved.Scheme):
 		return failed(x.withLink(ctx, name, metadata, useClient))
 	case x.key != "":
 		return errors.New("--key is for the URI of a saved reference, without --data: otherwise the node makes the calls, with its own key")
@@ -162,6 +163,7 @@ func (x *caller) lookup(whole context.Context, name string) (capnp.Client, error
 	}
 	ctx, cancel := x.bounded(whole)
 	defer cancel()
+	name = trimLink(name)
 	if storeapi.IsGrantLink(name) { // The node restores a link, so it must be one of the vats that may use it.
 		c, err := saved.Restore[capnp.Client](ctx, x, name)
 		return c, plain(err)

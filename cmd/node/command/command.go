@@ -38,7 +38,7 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if err == nil {
 		return exitOK
 	}
-	fmt.Fprintln(stderr, "vatnode:", visible(err.Error()))
+	fmt.Fprintln(stderr, "vatnode:", visible(hideSecrets(err.Error(), args)))
 	return exitCodeOf(err)
 }
 

@@ -1,0 +1,33 @@
+package command
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/vatwork/vatwork/saved"
+)
+
+// trimLink removes the spaces and the byte order mark around a link that was read from a file. It leaves other names unchanged.
+func trimLink(name string) string {
+	link := name
+	for _, mark := range []string{"\ufeff", "\xff\xfe", "\xfe\xff"} { // A shell drops the zero bytes of UTF-16.
+		link = strings.TrimPrefix(link, mark)
+	}
+	link = strings.TrimSpace(link)
+	if strings.HasPrefix(link, saved.Scheme) {
+		return link
+	}
+	return name
+}
+
+// linkSecret matches the secret of a link, even if the link is cut short, is escaped for a URL or JSON, or has lost its scheme.
+var linkSecret = regexp.MustCompile(`(?i)vatwork(?::|%3A)[\w.-]*(?:\\*/|%2F)([\w-]{8,})|[\w-]{43}/([\w-]{22})(?:[^\w-]|$)`)
+
+// hideSecrets removes links' secrets from an error message, because those get into logs. A message can quote any part of a
+// misplaced argument, so this also searches args.
+func hideSecrets(message string, args []string) string {
+	for _, match := range linkSecret.FindAllStringSubmatch(strings.Join(args, " ")+" "+message, -1) {
+		message = strings.ReplaceAll(message, match[1]+match[2], "SECRET")
+	}
+	return message
+}
