@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
@@ -58,6 +59,9 @@ func initProgram(args []string, _ io.Reader, out io.Writer) error {
 		return err
 	}
 	fmt.Fprintln(out, "Wrote", strings.Join(created, ", "))
+	if !slices.Contains(created, ".gitignore") {
+		fmt.Fprintln(out, "Kept your .gitignore. Data directories hold private keys: Git ignores those that the program creates, so add any others.")
+	}
 	err = starter.Tidy(dir, os.Stderr)
 	where := ""
 	if dir != "." {

@@ -64,7 +64,7 @@ func TestInitCreatesModule(t *testing.T) {
 		if err != nil || mod.Module.Mod.Path != "example.com/"+project || len(mod.Tool) != 2 || len(mod.Replace) != 1 || mod.Replace[0].New.Path != clone {
 			t.Errorf("%s: want the module example.com/%s, with two tools from the clone: %v\n%s", name, project, err, files["go.mod"])
 		}
-		if !strings.Contains(files["main.go"], `const project = "`+project+`"`) {
+		if !strings.Contains(files["main.go"], `const project = "`+project+`-`) {
 			t.Errorf("%s: main.go lacks the name %q", name, project)
 		}
 		id, _, _ := strings.Cut(files["counter.capnp"], ";")
@@ -72,6 +72,16 @@ func TestInitCreatesModule(t *testing.T) {
 			t.Errorf("%s: the ID %s is not new, or not that of the generated code", name, id)
 		}
 		ids[id] = true
+	}
+}
+
+// TestInitSeparatesProjects writes two programs into directories of the same name. Only the project's name can differ in main.go.
+func TestInitSeparatesProjects(t *testing.T) {
+	shop, blog := filepath.Join(t.TempDir(), "server"), filepath.Join(t.TempDir(), "server")
+	writeStarter(t, shop)
+	writeStarter(t, blog)
+	if filesIn(t, shop)["main.go"] == filesIn(t, blog)["main.go"] {
+		t.Error("both programs have the same cluster and store")
 	}
 }
 

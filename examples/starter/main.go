@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 
 	_ "github.com/lib/pq"
@@ -26,6 +27,9 @@ func main() {
 	database := flag.String("postgres", "", "PostgreSQL address; without one, a single node stores the objects in a file")
 	cfg := settings.Parse(vatwork.Config{Cluster: project, Name: "one", Data: "data/one"})
 	cfg.Schemas = append(cfg.Schemas, RegisterSchema) // for vatnode call
+	if err := createData(cfg.Data); err != nil {
+		log.Fatal(err)
+	}
 
 	var options saved.ServeOptions
 	if *database != "" {
@@ -57,4 +61,15 @@ func serve(ctx context.Context, node *vatwork.Node, options saved.ServeOptions) 
 		saved.Implement(counters, CounterMethods, openCounter),
 	)
 	return err
+}
+
+// createData creates a new data directory so that Git ignores it, because the node keeps its private key there.
+func createData(dir string) error {
+	if _, err := os.Stat(dir); dir == "" || err == nil {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o600)
 }

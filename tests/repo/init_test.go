@@ -13,6 +13,7 @@ import (
 
 var (
 	initCommand    = regexp.MustCompile(`(?m)^go run \./cmd/vatgen init (\S+) && cd \S+$`)
+	dropReplace    = regexp.MustCompile("go mod edit -dropreplace [^`]*")
 	printedCommand = regexp.MustCompile(`(?m)^\t(go .*)$`)
 )
 
@@ -53,6 +54,20 @@ grep -o 'node stopping' node.log && rm node.log
 	if line := missing([]string{`{"count": 1}`, "node stopping", `{"count": 2}`, "node stopping", "PASS"}, printed); line != "" {
 		t.Errorf("the commands don't print %s, or not in that order:\n%s", line, printed)
 	}
+	commitProject(t, filepath.Join(clone, command[1]), read(t, clone, "docs/tutorial.md"), env)
+}
+
+// commitProject prepares a project for CI in both ways of the tutorial. The node's data must stay out of Git, even with a .gitignore
+// that doesn't list it.
+func commitProject(t *testing.T, project, tutorial string, env []string) {
+	env = append(slices.Clip(env), "GOWORK=off")
+	staged := mustPaste(t, project, "ls data/one/key.pem >/dev/null\necho .env >.gitignore\ngit init -q\ngit add -A\ngit ls-files\n", env)
+	if strings.Contains(staged, "data/") {
+		t.Errorf("Git has staged the node's data:\n%s", staged)
+	}
+	const moveClone = "sed -i.old 's|=> /|=> /missing/|' go.mod vendor/modules.txt\n"
+	mustPaste(t, project, "go mod vendor\n"+moveClone+"go list -mod=vendor -deps . tool >/dev/null\nrm -r vendor\n", env)
+	mustPaste(t, project, dropReplace.FindString(tutorial)+isComplete, env)
 }
 
 // initPublished runs the published vatgen in an empty module, which then has to require the same version.

@@ -2,6 +2,7 @@ package starter
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -116,6 +117,9 @@ func render(from Vatwork, project string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Unrelated projects often have the same directory name, such as "server", but must not share a cluster or a store.
+	unique := project + "-" + strings.ToLower(rand.Text()[:6])
+	rename := strings.NewReplacer(`"starter"`, `"`+unique+`"`, "starter", project, "\r\n", "\n") // Git for Windows changes line ends.
 	files := map[string]string{}
 	for _, e := range entries {
 		if !isSource(e.Name()) || strings.HasSuffix(e.Name(), source.Extension) {
@@ -125,8 +129,7 @@ func render(from Vatwork, project string) (map[string]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		renamed := strings.NewReplacer("starter", project, "\r\n", "\n").Replace(string(text)) // Git for Windows changes line ends.
-		files[e.Name()] = schemaID.ReplaceAllLiteralString(renamed, fmt.Sprint(syntax.NewID()))
+		files[e.Name()] = schemaID.ReplaceAllLiteralString(rename.Replace(string(text)), fmt.Sprint(syntax.NewID()))
 	}
 	return files, nil
 }
