@@ -25,7 +25,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// releases are the commits whose nodes and data have to keep working, oldest first. The script check has the same list.
+// releases are the commits whose nodes and data have to keep working, oldest first. .ci/released.sh has the same list.
 var releases = []string{"c995e72", keysRelease, "af17e0dc", "72be20ea", "ec9d1115", "f3336923", messagesRelease, turnsRelease, refreshRelease, grantsRelease}
 
 // keysRelease is the first release with objects by key. It has no StartWrite, feeds or reminders with names.
