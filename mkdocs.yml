@@ -42,6 +42,7 @@ nav:
   - Start:
       - tutorial.md
       - concepts.md
+      - architecture.md
       - designing.md
       - guarantees.md
       - correctness.md
@@ -88,5 +89,4 @@ nav:
       - contributing/costs.md
       - contributing/wire.md
       - contributing/older-nodes.md
-      - contributing/protocol-actors.md
       - contributing/handoff-messages.md
