@@ -76,7 +76,7 @@ func liveGrant(at vatwork.Finder, uri string) capnp.Client {
 	case parts.Of(at.Vat()).IsMember:
 		return routerOf(at).Grant(l.token, "")
 	}
-	return names.FindBehind[capnp.Client](at.Vat(), at.Directory, storeapi.GrantsName, func(ctx context.Context, front capnp.Client) (capnp.Client, error) {
+	return names.FindBehind[capnp.Client](at.Vat(), directoryFor(at, uri), storeapi.GrantsName, func(ctx context.Context, front capnp.Client) (capnp.Client, error) {
 		return l.present(ctx, at.Vat(), front, true)
 	})
 }

@@ -73,7 +73,7 @@ func Live(at vatwork.Finder, uri string) capnp.Client {
 	if err != nil {
 		return capnp.ErrorClient(err)
 	}
-	return names.FindBehind[capnp.Client](at.Vat(), at.Directory, published(key), func(ctx context.Context, store capnp.Client) (capnp.Client, error) {
+	return names.FindBehind[capnp.Client](at.Vat(), directoryFor(at, uri), published(key), func(ctx context.Context, store capnp.Client) (capnp.Client, error) {
 		return restoreFrom(ctx, HostOf(at), key, s, store)
 	})
 }
