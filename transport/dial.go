@@ -167,8 +167,13 @@ func (n *socketNetwork) openDialed(ctx context.Context, sock socket, addr string
 	conn, err := greetWithin(ctx, sock, func() (*streamConn, error) { return n.greetDialed(ctx, sock, addr, want) })
 	if err != nil {
 		sock.Close()
+		_, hasSentTicket := errors.AsType[afterTicketError](err)
 		err = explain(ctx, err)
-		if errors.Is(err, context.DeadlineExceeded) {
+		switch isLate := errors.Is(err, context.DeadlineExceeded); {
+		case isLate && hasSentTicket: // The large packets of the TLS handshake have arrived.
+			err = fmt.Errorf("connected, but the peer took too long to check the ticket: "+
+				"the link's object or its database may be unavailable: %w", err)
+		case isLate:
 			// The first message of the handshake is longer than most packets.
 			err = fmt.Errorf("connected, but the handshake took too long: the peer is overloaded, or the network loses large packets, "+
 				"so compare the MTUs on the way: %w", err)
@@ -177,6 +182,11 @@ func (n *socketNetwork) openDialed(ctx context.Context, sock socket, addr string
 	}
 	return n.cfg.Wrap(conn), nil
 }
+
+// An afterTicketError ended the wait for the hello of a peer that was sent a ticket, which it checks before it answers.
+type afterTicketError struct{ error }
+
+func (e afterTicketError) Unwrap() error { return e.error }
 
 func (n *socketNetwork) greetDialed(ctx context.Context, sock socket, addr string, want VatID) (*streamConn, error) {
 	s, proven, err := n.secure(quick.New(sock), want, nil)
@@ -195,6 +205,9 @@ func (n *socketNetwork) greetDialed(ctx context.Context, sock socket, addr strin
 	if err != nil {
 		if unsent != nil && endedEarly(err) {
 			err = unsent
+		}
+		if unsent == nil && hello.ticket != "" {
+			err = afterTicketError{err}
 		}
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -24,6 +25,11 @@ const (
 )
 
 func refusedFor(caller transport.VatID) error { return fmt.Errorf("%w %s", refusedVat, caller) }
+
+// refusedForNow refuses a guest whose ticket can't be checked. Only the node's log gets the cause.
+func refusedForNow(cause error) error {
+	return fmt.Errorf("the link's object is unavailable, try again later: %w", errcode.Private(cause))
+}
 
 // The errors with the code Gone.
 var (
