@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/exception"
@@ -44,7 +45,7 @@ func findStore(ctx context.Context, directory func() names.Directory, name strin
 		return err
 	})
 	if err != nil {
-		return capnp.Client{}, fmt.Errorf("saved: no node that can be reached has the store of the reference: %w", err)
+		return capnp.Client{}, fmt.Errorf("saved: no node that can be reached has the store of the reference: %w", errcode.Unavailable(err))
 	}
 	return store, nil
 }
