@@ -24,7 +24,8 @@ func Grant(ctx context.Context, name string, all ...Term) (link string, _ Change
 }
 
 // RevokeGrant revokes the object's grant with a name, if there is one, and all links derived from it, as part of a [Write] or
-// [StartWrite]. To revoke one derived link, pass the ID that [Grants] yields for it.
+// [StartWrite]. To revoke one derived link or a damaged grant, pass the ID that [Grants] yields for it. If that is also a grant's
+// name, only that grant is revoked.
 //
 // No later call through those links begins. When the write commits, their running calls fail with [Gone], including the one that
 // revokes, and their holders' callbacks stop working. If the write fails, they keep working.

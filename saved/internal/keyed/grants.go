@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
@@ -57,9 +58,15 @@ func Grant(ctx context.Context, name string, terms storeapi.Terms) (link string,
 func RevokeGrant(id string) Change {
 	return func(u *update) error {
 		o := u.object
-		edits, err := o.slot.grants.Deletions(o.kind.Name, o.id, id)
+		edits, err := o.slot.grants.Deletions(context.WithoutCancel(u.ctx), o.kind.Name, o.id, id)
+		if exc.IsType(err, exc.Disconnected) { // The database has failed, and the method may have changed its memory already.
+			return activation.Of(u.ctx).Refuse(u.ctx, unreadForWrite(err))
+		}
+		if err != nil {
+			return err
+		}
 		u.editGrants(edits...)
-		return err
+		return nil
 	}
 }
 
