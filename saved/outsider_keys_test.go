@@ -468,5 +468,6 @@ func TestOutsidersWriteWaitsForDisk(t *testing.T) {
 
 // hasNoOutcome reports whether err is the final error for the retry of a call whose outcome wasn't stored.
 func hasNoOutcome(err error) bool {
-	return err != nil && exc.TypeOf(err) == exc.Failed && strings.Contains(err.Error(), "no stored outcome")
+	return errors.Is(err, vat.KeyOutcomeLost) && exc.TypeOf(err) == exc.Failed && strings.HasSuffix(err.Error(),
+		"say: an earlier call with this idempotency key has run and has no stored outcome: check its effect before you use a new key")
 }
