@@ -184,6 +184,9 @@ func (r *record) finishCall(ctx context.Context, rem reminder, next func(old rem
 		return nil
 	}
 	if isSet, err := r.isCurrent(ctx, rem); !isSet {
+		if err == nil && call.state == begun { // It was canceled while it ran.
+			r.removeIfEmpty(ctx)
+		}
 		return err
 	}
 	if err := wait(r.submit(ctx, &update{reminders: []reschedule{{rem.name, next}}})); err != nil {
