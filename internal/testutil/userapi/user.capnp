@@ -40,6 +40,7 @@ struct SessionState {
 
 interface Digest {
   schedule @0 (next :Int64);
+  cancel @1 ();
 }
 
 struct DigestState {

@@ -284,25 +284,20 @@ func (x Digest) Schedule(ctx context.Context, next int64) error {
 	return ref.Run(c)
 }
 
+func (x Digest) Cancel(ctx context.Context) error {
+	c := ref.Begin(ctx, x.Ref, &digest_cancel, capnp.ObjectSize{}, 0)
+	return ref.Run(c)
+}
+
 // DigestServer has the methods of an object.
 type DigestServer interface {
 	Schedule(ctx context.Context, next int64) error
+	Cancel(ctx context.Context) error
 }
 
 // NewDigest returns a reference to a new object, which runs its calls one at a time.
 func NewDigest(s DigestServer) Digest {
 	return Digest{Ref: ref.New(DigestMethods(nil, s), s)}
-}
-
-// DigestFunc returns a new Digest that calls f for Schedule.
-func DigestFunc(f func(ctx context.Context, next int64) error) Digest {
-	return NewDigest(digest_func(f))
-}
-
-type digest_func func(ctx context.Context, next int64) error
-
-func (f digest_func) Schedule(ctx context.Context, next int64) error {
-	return f(ctx, next)
 }
 
 // DigestMethods adds the methods of s, for vat.Spawn and saved.KindOf.
@@ -315,6 +310,9 @@ func DigestMethods(all []ref.Method, s DigestServer) []ref.Method {
 				return err
 			}
 			return s.Schedule(ctx, next)
+		}),
+		ref.Handle(&digest_cancel, func(ctx context.Context, _ *ref.Incoming) error {
+			return s.Cancel(ctx)
 		}),
 	)
 }
@@ -507,6 +505,7 @@ var (
 	eraser_erase    = capnp.Method{InterfaceID: 0xc22b7b8d7c44a4ee, MethodID: 0, InterfaceName: "user.capnp:Eraser", MethodName: "erase"}
 	session_touch   = capnp.Method{InterfaceID: 0xe12197fc3819a906, MethodID: 0, InterfaceName: "user.capnp:Session", MethodName: "touch"}
 	digest_schedule = capnp.Method{InterfaceID: 0xd0a741abf5369361, MethodID: 0, InterfaceName: "user.capnp:Digest", MethodName: "schedule"}
+	digest_cancel   = capnp.Method{InterfaceID: 0xd0a741abf5369361, MethodID: 1, InterfaceName: "user.capnp:Digest", MethodName: "cancel"}
 	account_add     = capnp.Method{InterfaceID: 0xaba5e0d357d265b5, MethodID: 0, InterfaceName: "user.capnp:Account", MethodName: "add"}
 	account_read    = capnp.Method{InterfaceID: 0xaba5e0d357d265b5, MethodID: 1, InterfaceName: "user.capnp:Account", MethodName: "read"}
 	tenant_submit   = capnp.Method{InterfaceID: 0xcc62f402987c4093, MethodID: 0, InterfaceName: "user.capnp:Tenant", MethodName: "submit"}
@@ -520,31 +519,32 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqcWH2QFEcV7zezy9ze7t7sMCgfldQBBQQuxQU4E8Mptcd5VydE4IbjKgKhytnbFvbYnVtmZguJxCst4kkQtSAmQBWllGKIFAGJBqWkFAKhUKKSCImmYiCE
-8JEIZRKMwVBjdc/2Ts/tXG7Xf276tt97/T5+76N7xtgRLaGZ8btkJGgHwiOc8ec+GPPw8ounEISRoK6oWaZulD5EotPx57YXnpl26G2kREWPCIEajnxLXVAj
-IdQ0r0YC9V9k6WR+//ryDXu2fwcpCUAoJCGk3q55E4Wcx38WOrR6/cZz7kYYyM6cyDVEGJMInPRxcVzzRwv3Ii0BhEAggj+KCIBAvTeyH4Ez78d3RtZ0fPaW
-J7rpdqQWUMhZ+Lv/dBybGdvHHQq176GQc2bXD7Y+c75hC7cRrr2FQs7U9y/pcmjgCicrUjuSyPrRzUtpTVl/pKgH3dJqxxE1wrVE0S9fvUNc9ouVV5AWBcFz
-CFVYnRf9ubqglq5qLyNwtq3/07xDyZv7y5y3M/qYOidKCGdHB9SNZOUcn9xwf37amO8hRSm56G/R9xCom6Pk5F/fuPv0I/+e/aG7T615PUqs2a5tGvfK87/d
-xzE2TYhR152lnD+Z8sp3P3d5zX89zqbJMeq646f3P/3EgdgVpERhsDG7YwfVCTGyujO2FoFz/adt6zd//e5jZcaciW1Rt1PCH8Y61CNk5ew4vPzd8b9cew4p
-I5myZ2JEWeM56cK4Ox486G00nSW6hpyV40fPfTW351G/LpT1bOwx9cWYhERnxNNj7//4yQkXypSA+A71FFXiRKxD/SdV4u0X7tow5fKNl5GisrMgTs/a+k7v
-ubdap+zhdsJx6pG39lzreXwDfpfEd7AaC+LH1HCc4itO/Kpvve/m3rlP/aVMmUfiW9S5lHBOvEPNkJWzqGtnx0O3H7iJtJElZB2JjyRRWkOlHck98Vr3hhnb
-OM+ciI8jOm167uLNNwYePRikU7zusHqCHnWUSvkVfunBl8/v3lumk163Q4U6mpHxAXUBWTlN7f949sl7111Dmsp0UnfWEchpdURYFt/X9tepF056blJ31ZEo
-jvn+5usnZ2y4ym3sphvdTaPVhTWrnuUkNl2to1jcSUUu+upqqxWLHwfZMl0+pl6iKl6gtFtb1m8TPkidLrPlm/IWdYJMoSkPqDmycsYc+bZ58E3llus+NwuO
-yvTkgkyNSRyWtdOvXuT9K9OYp2K9D9QNLHyHA+spmRSQRU+9cX3TF6LPcxsvyrdQ6HbvgdF/+M3U1/w2uCm7InFYPUV1OyGTtEme/MamfR3OuTIjNiYeVrUE
-xVWiQy2QlbPr/RUHPz36yg2kyKUacDTxErEhQWzITwp/6vzl5j+6+yF3++8o5GQMG5uGnhXvsbFlF+xM9p6ChU09n6Hfxh5Zzxt57fMAXEVf0+CVMyW3mCtX
-uVlcacgs43I/08wlKp7FJaTe6iWPsqKXy44VzR6ElaUpDqNLWz1AKN29XMS7m5mTFS3FOVGbKHdb2HTIny5btxHg+vacnsk69G+XrSPRxsl2U7ewWd+ey9vr
-+ruwZWX6DKf47UKyrds42ZZZiS3bcT9dNpJ0G/fP7enpKxi2U/wy2iXY0A3bcT9FWml+X8pxvavnkWjkS1EIDRUFEoTmbguD2QmgJcQw1zOB9UhlTQMSFCyB
-1xaBdT9l6XwkKJoEQqntAWtzSnszEpTZEoilBgesnynTlyFBmSzJJtbTLeBY2Kb+Qgi1QDKNs9jGLeAY+Gv2wkIuhURstkAnQMk+yVXcRMzG4Uw0G8lRkzrr
-dVPPWSU5gn9XNyWyy4SGK5S6OImtQta2tJAYQigECCnxWQhpNSJoowSot0jQIOHBGwEkEAyhxWJsyURaSY0Rw6vBHEhM0HNgabGSJu2tCGktImhfEkABGEUK
-oTKPqNcmgtYpAAijQEBIWdCMkPZFEbQlAvTr6bSJLQtiSIAYgnq7bzU22H9Jo5BLYRMiSIAIZ0dtsDpWFVEqcS4mLhVtL1RiMIltEdAW5UeGP8AFF1NsqN0i
-TKqIQJHT06ksuIyiCJZqhLNEwGYJo2Vu8dMQEPyfJzD88Whu9tA8VPDFYFFuECsuRUlaRrFbj9jxOkHrQyJoqzgIY/LjV0TQsh6EM0TPtAhaXgBFhFEgIqTk
-yI+rRNBsAeoxQU5FqE72ZPVMziqzE4p2dtFSXKFl7TldzGSJVTW0yrLpGtgYrcycRSsiQGmABjYoK2NbkaDEpXqqUQv0mziLdQv7SyK4x5AiWmHgKXUjFcry
-gY95gxdzmXAxP/mQ7ZNRVdbwnMFZ46OoLmtc1qKfSkVxiPLsQ4GvmAWIqbCY+TkDi1kAia+YhYc/gOYKcmHFTJtG4jZJBG0GlyzTib1TRdA+MyiYQxhfAlN9
-VzUoN3XJwnSYCFGYs3sXsHuWohCYh6V6bAYDmPwMZqVRpmNVI5XFojMIQjxFsrMqfPKsbnTAC2BNMEXF6MiL9rry7M3b6zgAfLKzu7Alk/nR8za7YAK7T5a8
-bfcVelaVe5tOoGKfUaFHigNrI5VWajJ8vgRQVOgRP2dgvgSQVJEvbNq2dRuw67NSMZjoFQMJG2kIIwHCyD9tcvy4MpPaMislbNlefNidG9jdWlHI+ByRHKtn
-FU4XspjOv4OjRG8EYFcYJPf+0MgksnlhqMJOmnWZvWKwnCpmisHcpZn2k44omxbCFZzhBgQNiuiwJpYcm7SrqXBze3pkchHzOjl7tAD2OqHMnMg6OXuXAPYO
-oYxtoJ1c0tPpFijefgbHm971RKPSgBevho16Oh3UxflG14MN2ypzhTBYSFVtnOcMbuM+iuraOGNlt7PyAu+jqK7A+1hZga/OdZFgMRXWPHapDypJw58t+SVU
-WJSWYEPSefyyhypgD1LKzGaGX/YSBezlieE3aRVSuYzdAnK6zwho4/RhouKS5T5jNLoyg4Y1vj739qUCR7UAIVbFLuE4A1tPAEkV984iN3FVwL3Tt1tV6vGc
-wannoxiceuEKhHPVlZswW70JszRgthYHzDYB+s2CYWSMlVCDBKhB0L9Wz9jk/zoEnSLQ8NWhAMRUV4vn96VY3Q9zj5XAXiUVZSKdfiSzYPghipIue4WumN+X
-ajQLRlAr5e/FNvVY4C2Jk+BropWdW9Y8Bf8mxev/AgAA//9ke9sE
+eNqcWH1wVNUVv+e9XV4+9uvysCCjE2XUkjiJhFSraTsb0mRSsEAeIWMDZqYvu7dhw+5Lsu/t0FhsZjrYVCmtBVFgptMylgoyiMUqypRpBxmZtkw/tANShgoi
+8qHCiKZWKvM69769++7Lvpjd/pN3s/ecc8/H75x7zp23bFpLoDF8PIok7eXgNPuWYx/Pemjl2T8iCCJJfbFihXpG+QTJdsdf2157rnb/uwhXyy4RArW38gfq
+jgoFoabtFQqoCysVhOzUH06tXLdz648QjgFCAQUhtbvybRSwn/h1YP/qtY8eczaCQHc2V15ClDGOwE4elmc3f7pkN9JiQAkkKlirkgCBuqFyLwJ74S9vrhzu
++PI1V3RTd1UVoIC95Pf/6TjUGNojHNpTdRUF7L9vf3zTc6frNgobvVXXUMCe+9E5PRoYuyDI0qumU1m/GD+X1PDag3k92NauqtlUjd4qqui3Lt4kr/hN/wWk
+VYPkOoQprG6vflbdUcVWVecR2FvW/mXh/vj43iLnjVc/pm6upoQ/qx5Tz9CVffj2unuHamf9BGFccFFj6CoC9Vw1PfnlK3ceffjf933i7DNr7g5Ra7Zq62cf
+f/V3ewTGppEQc119iHI+fcfxH3/l/PB/Xc6mh0PMdYeP7t315POhCwhXw0Rjrof2qSMhusqF1iCwL/+qbe2G7915qMiY2vBG9UNG+EGoQ70hTI3ZdmDl+7f8
+ds0xhKdzZWvDVFnjJeXM7Jse2OduNNWHJapL/y0zF7yZ2fmIVxfGWh9+TL09rCDZnrbrxns/e+rWM0VK9IS3qbfSo9Wbwx1qO1Pi3de+uO6O81feQFjlZ/U4
+Z216b+DYO6137BR2esPMI+/svJR4Yh15n8Z3oho7wofUXnZGT5j6Vd90z/juBc/8rUiZ6+GN6lZGuDk8pl5kyizt+nnHg9fvH0fa9AKyvhaZTqP0IZN2MPPk
+ye5187YInmmPzKY6PR7sjww/feKqsLM4wuw4EAoFxk4+e07Y0SLMjvUvnR1/a+yRfX52bI0cULUIXS2O0JNfJK8/8MbpHbuL7Pggsk3dwAgfjYypJ+jKbmr/
+1wtP3T1yCWkqFEIbpTA9xYSlyT1t/5h75ojrWrU+SiM/66cbLh+Zt+6isNHINrqbZqpLKla9IEhsykUZfmujVOTS76w2W4n8mZ8tr0QPqcNRusow2k0ta7dI
+H/cdLbIlHNuo7mGEu6Jj6qd0Zc86+MPsvrfxNcd9TuYsjrGTIcaMiR2IakffPCv6N8b82xcauD8ytuQ9AeDdMVp0lj7z1uX1X69+VdjoiV1DgesDz8/80ytz
+T3ptcNL8YuyA2h2jKy1GUy1+5Pvr93TYx4qMuAE/pJ5ihCdiHSpgasT2j3r3fWHmhSsIRwt1YzF+ndqAqQ1DtwVvOH2++c/OfsDZ/icK2CnDIllDT8t3WcS0
+clYqfVfOJFl9KMW+DYmoPmQMaV8FEG6B4Tq3BOLMMqHEZeYL5SS1QqgXqWYhucl8IYn1VjfhcO+AkFG9zS6EcU+fgNGeVhcQuHtAiHh3M3cy1voEJ2pzot0m
+ydr0T5elWwhITXtGT6Vt9rfL0pFskXh7VjdJtqY9M2SNjHYR00wNGnb+24Wilm6ReFuqn5iW7Xy6LKToFhldkEgM5gzLzn857XJi6IZlO588rbJosM92vKsP
+IdkYKkQhMFkUaBCau00C2U4ALSYHhXsW+L2Kh+uQhIkC7lUK/MbEPYuQhDUFpMJVCfxqxO3NSML3KSAXLkXgdyCuX4EkfLsSzRI92QK2SSzmL4RQC8STJE0s
+0gK2Qb5rLcll+pBMsi3QCVCwT3EUzyJu41QmZhvoUbd11uhZPWMW5EjeXT2r0F0uNFii1GVxYubSlqkF5ABCAUAIh+cjpFXIoM2QoMakQYOYC28EEEMwiRbL
+iBml0gpqTJtaDe5AaoKeAVMLFTRpb0VIa5FB+6YEGGAGLYR4IVWvTQatUwKQZoCEEF7cjJD2DRm05RKM6slklpgmhJAEIQQ11uBqYvD/4kYu00eyUIkkqBTs
+qPJXxywjSgXOZdSlsuWGSvYnsUwK2rz8yqkPcMDFFZtsNw+TMiKQ53R1Kgoup8iDpRzhPBFItoDRIrd4aSgI/s8TOP5ENDe7aJ4s+LK/KCeIJZeiOCujxKlH
+/HidovVBGbRVAoQJ/fHbMmhpF8IpqmdSBm1IAizDDJARwhn64yoZNEuCGkKRUxKq44m0nsqYRXZC3s4uVopLtKw9o8upNLWqglVZ3pEDb71x43xWEQEKTTfw
+5hrf2IokHFZqmEYtMJolaaKbxFsSwTmGFtESA8+oG5hQng9izOvcmEcpF/eTB9keGWVljcjpnzUeivKyxmHN+6lQFCcpzx4UeIqZj5gSi5mX07eY+ZB4illw
+6gNYriAHVty0Whq322TQ5gnJUk/tnSuD9qUJwZzE+AKYarrKQXlWV0zCmokAgzmf1YDPZhhTmAeVGpL1BzD9GbKlRpm1VQ1MFo/OBAiJFPHOsvApsjrRATeA
+Ff4UJaNjSLZGirN3yBoRAPD5zu4iZpT2j663+VAKfAYteNsazCVWFXubdaDyoFGiR/INawOTVrhkxHzxoSjRI15O33zxISkjX3i3bekWEMdnhWIwxy0GCjGS
+EEQSBJG32xT4SWkmtaX6FWJabtHnczrweRw30va5lhZ9PogDn7vxzbR9xoptJlaRZC5NnN44oRsJki4OJRsbwCoxks6Q0cBF86ZisupPb/Qip8j+cspoPCZy
+FxrfzzuiqKUo6QzHbb6Y9aEwSw6wwOmLWR+SMjDLZ0EKOTQBs1PGp4CKuFVODV+QSETpqOnClj/LAH9/wY1zeK/CX16Av7TgG+tYr6LoyWQL5Oe7iWBl06xs
+lIrW/PDboCeTfn2KeJUniGGZRa6QJgopq1EROf0bFQ9FeY0KZ+XzZ/EV5qEo7wrzsPIrrDzXVfqLKTFD+LOFX9Gd+mzFK6HEsrucGIou4pc/xQF/csONzRy/
+/K0N+Nsax2/czPVlUlYLRJODhk+jwp5eSq63zkNNgyPTrx0Vb6CBwT7fZtRHiFmySwRO30LlQ1LGZJ3npq7ymaw9u2Wlnsjpn3oeiompFyxBuFBdhR661e2h
+Cy10a76FbpNgNJszjJTRDxVIggoEo2v0lEX/jyDolIGFL4J8EFNeLV402MfrflB4jgX+7orxHNbfKdmc4YUoijvsJbpi0WBfQzZn+PUB4uRvMY/5zoGCBE8H
+UNq5RTe/5N1keP1fAAAA//+AITlp
 `
