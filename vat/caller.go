@@ -3,6 +3,7 @@ package vat
 import (
 	"context"
 
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -22,7 +23,9 @@ func WithMetadata(ctx context.Context, key, value string) context.Context {
 
 // Metadata returns the metadata of a call. ctx is the context of its method.
 func Metadata(ctx context.Context) map[string]string {
-	return mapOf(engine.Metadata(ctx))
+	all := mapOf(engine.Metadata(ctx))
+	delete(all, capability.ForwardersHeader)
+	return all
 }
 
 // SetPeerMetadata adds metadata to all later calls by a two-party peer, which cannot send metadata itself. ctx is the
