@@ -2,11 +2,11 @@ package keyed
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/saved/internal/lock"
@@ -77,7 +77,7 @@ func (s *Service) countLoaded() (n int) {
 func (s *Service) databaseError() error {
 	err := s.slots.Err()
 	if cause := s.writability.cause.Load(); err == nil && cause != nil {
-		return fmt.Errorf("it does not accept writes: %v", *cause)
+		return errcode.Errorf("it does not accept writes: %v", *cause)
 	}
 	return err
 }
