@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/saved/internal/placement"
 )
 
 type heldUnless struct {
@@ -37,7 +38,7 @@ func TestNoProbeAfterLostShard(t *testing.T) {
 func TestNoRecoveryWithoutShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		s := &Service{slots: &slotManager[*slot]{}}
+		s := &Service{slots: &placement.Manager[*slot]{}}
 		s.Log = slog.New(slog.NewTextHandler(&log, nil))
 		s.writability.failed = make(chan struct{}, 1)
 		s.writability.failed <- struct{}{}
