@@ -17,9 +17,9 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/home"
-	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -379,7 +379,7 @@ type busyDatabase struct {
 }
 
 func (d *busyDatabase) Range(ctx context.Context, prefix, after string) iter.Seq2[Entry, error] {
-	if strings.HasSuffix(prefix, storage.Objects) {
+	if strings.HasSuffix(prefix, diskkey.Objects) {
 		select {
 		case d.running <- struct{}{}:
 		case <-d.running:
@@ -418,7 +418,7 @@ func TestKeysAtOnce(t *testing.T) {
 func TestDamagedObject(t *testing.T) {
 	node, db := start(t, configure(t, "one")), open(t, t.TempDir()+"/objects.db")
 	id := storeapi.KeyID("room", "a")
-	if err := db.Set(t.Context(), Entry{Key: id[:1] + storage.Objects + id, Value: []byte("damaged")}); err != nil {
+	if err := db.Set(t.Context(), Entry{Key: id[:1] + diskkey.Objects + id, Value: []byte("damaged")}); err != nil {
 		t.Fatal(err)
 	}
 	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: db}})

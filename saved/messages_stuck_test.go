@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
-	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -90,7 +90,7 @@ func TestSendWithKeyCreatesNoObject(t *testing.T) {
 		p.check(s.offline(func(f *archive.Folder) error {
 			for row, err := range f.Snapshot(t.Context(), 0, database.Slots-1) {
 				p.check(err)
-				if row.Key[:1] == storage.Objects {
+				if row.Key[:1] == diskkey.Objects {
 					t.Errorf("the store has the object %q", row.Key)
 				}
 			}

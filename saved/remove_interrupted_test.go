@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
@@ -45,7 +46,7 @@ func (f *stubbornFile) Set(ctx context.Context, entries ...Entry) error {
 func (f *stubbornFile) Range(ctx context.Context, prefix, after string) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		for e, err := range f.Database.Range(ctx, prefix, after) {
-			if strings.HasPrefix(e.Key[1:], storage.Objects) {
+			if strings.HasPrefix(e.Key[1:], diskkey.Objects) {
 				f.scanned.Add(1)
 			}
 			if !yield(e, err) {

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/home"
-	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
 // A repeater wants to be woken twice at the same time.
@@ -89,7 +89,7 @@ type unreadable struct {
 }
 
 func (d *unreadable) Get(ctx context.Context, key string) ([]byte, error) {
-	if strings.HasSuffix(key, storage.Objects+d.id) && d.reads.Add(1) == 2 {
+	if strings.HasSuffix(key, diskkey.Objects+d.id) && d.reads.Add(1) == 2 {
 		return nil, errors.New("the connection is broken")
 	}
 	return d.Database.Get(ctx, key)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -28,7 +29,7 @@ func (f Files) Snapshot(ctx context.Context, first, last int) iter.Seq2[database
 					yield(database.Row{}, err)
 					return
 				}
-				if len(e.Key) < 2 || e.Key[:2] == "\x00"+homePrefix {
+				if len(e.Key) < 2 || e.Key[:2] == "\x00"+diskkey.Homes {
 					continue
 				}
 				r := database.Row{Part: int(e.Key[0]), Entry: database.Entry{Key: e.Key[1:], Value: e.Value}}

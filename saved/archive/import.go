@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -101,9 +102,9 @@ func (x *importer) scan(ctx context.Context) error {
 		switch o := objectIn(r); {
 		case damage != nil && !x.SkipDamaged:
 			refusal = errors.New("some entries were damaged when the export was made: --skip-damaged imports the others")
-		case r.Part == database.References && r.Key == keyEntry:
+		case r.Part == database.References && r.Key == diskkey.StoreKey:
 			x.key = r.Value
-		case r.Part == database.References && r.Key == versionEntry:
+		case r.Part == database.References && r.Key == diskkey.StoreVersion:
 			x.version = r.Value
 		case isMark(r) && x.isWanted(r.Key[1:]):
 			refusal = fmt.Errorf("the export was made while the kind %q was being imported or removed: use --only for the other kinds", r.Key[1:])

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -20,31 +21,18 @@ const (
 	idBytes   = 16
 	idDirect  = 1
 	idInQueue = 1 + 8
-
-	ownPrefix     = "e" // The value is the program's data.
-	expiryPrefix  = "x" // the queue of idempotency keys; the value is their object's KIND/KEY
-	removalPrefix = "u" // of an object whose removal has not finished; the value is its KIND/KEY
-	boundsPrefix  = "b" // then the kind
-	eventsPrefix  = "f" // then the kind, "/" and the number
-	outboxPrefix  = "q" // then the sender's kind, and for a message "/" and its number
-	inboxPrefix   = "d" // then the receiver's kind, "/" and the senders' shard
-	homePrefix    = "h" // then the kind; describes a node, and is not exported
-
-	// markPrefix and a kind are the key of an entry in slot 0 while the kind is incomplete. It sorts before all others.
-	markPrefix = storage.Incomplete
-	removing   = "removal" // the value of a mark; or importing, followed by what identifies the import
-	importing  = "import "
 )
 
-// Entries of saved references.
+// Values of a mark, which is an entry with the prefix diskkey.Incomplete.
 const (
-	keyEntry      = "key"
-	versionEntry  = "version"
-	linkKind      = "by key"
-	removedPrefix = "g" // like storage.Objects, for an object that waits for its OnRemove
+	removing  = "removal"
+	importing = "import " // followed by what identifies the import
 )
 
-func isReference(key string) bool { return key[0] == 'r' }
+// linkKind is the kind of a saved reference's object that stands for a durable object.
+const linkKind = "by key"
+
+func isReference(key string) bool { return key[:1] == diskkey.References }
 
 // idAt returns what may be an object's id in a key.
 func idAt(key string, offset int) string {
@@ -53,7 +41,7 @@ func idAt(key string, offset int) string {
 
 // objectIn returns the object that a row describes, or nil.
 func objectIn(r database.Row) *storage.Object {
-	if id, is := strings.CutPrefix(r.Key, storage.Objects); is && len(id) == idBytes {
+	if id, is := strings.CutPrefix(r.Key, diskkey.Objects); is && len(id) == idBytes {
 		o, _ := storage.ReadObject(id, r.Value)
 		return o
 	}
@@ -69,13 +57,13 @@ func ownerIn(r database.Row) owner {
 	if o := objectIn(r); o != nil {
 		return owner{o.ID, o.Kind, o.Key}
 	}
-	if id, is := strings.CutPrefix(r.Key, removalPrefix); is {
+	if id, is := strings.CutPrefix(r.Key, diskkey.UnfinishedRemovals); is {
 		// An earlier release that renames a kind keeps the old name here.
 		if kind, key, ok := strings.Cut(string(r.Value), "/"); ok && storeapi.KeyID(kind, key) == id {
 			return owner{id, kind, key}
 		}
 	}
-	if r.Key[:1] == expiryPrefix {
+	if r.Key[:1] == diskkey.ReceiptQueue {
 		if kind, key, ok := strings.Cut(string(r.Value), "/"); ok {
 			return owner{idAt(r.Key, idInQueue), kind, key}
 		}
@@ -85,7 +73,7 @@ func ownerIn(r database.Row) owner {
 
 // feedOf returns the kind whose feed, outbox or inbox a row belongs to, or "".
 func feedOf(r database.Row) string {
-	if !strings.Contains(boundsPrefix+eventsPrefix+outboxPrefix+inboxPrefix, r.Key[:1]) {
+	if !strings.Contains(diskkey.FeedBounds+diskkey.Events+diskkey.Outbox+diskkey.Inbox, r.Key[:1]) {
 		return ""
 	}
 	kind, _, _ := strings.Cut(r.Key[1:], "/")
@@ -93,10 +81,10 @@ func feedOf(r database.Row) string {
 }
 
 func markOf(kind string, value []byte) database.Row {
-	return database.Row{Entry: database.Entry{Key: markPrefix + kind, Value: value}}
+	return database.Row{Entry: database.Entry{Key: diskkey.Incomplete + kind, Value: value}}
 }
 
-func isMark(r database.Row) bool { return r.Part == 0 && strings.HasPrefix(r.Key, markPrefix) }
+func isMark(r database.Row) bool { return r.Part == 0 && strings.HasPrefix(r.Key, diskkey.Incomplete) }
 
 // An item is a row of a slot, with its owner.
 type item struct {

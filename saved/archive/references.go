@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -19,9 +20,9 @@ func (x *importer) checkReferences(ctx context.Context) error {
 	isUsed := false
 	err := each(x.to.Snapshot(ctx, database.References, database.References), func(r database.Row, _ error) error {
 		switch r.Key {
-		case keyEntry:
+		case diskkey.StoreKey:
 			key = bytes.Clone(r.Value)
-		case versionEntry:
+		case diskkey.StoreVersion:
 			version = bytes.Clone(r.Value)
 		default:
 			isUsed = true
@@ -57,7 +58,7 @@ func (x *importer) copyReferences(ctx context.Context) error {
 	}
 	setVersion := func(value []byte) func() error {
 		return func() error {
-			return x.add(ctx, database.Row{Part: database.References, Entry: database.Entry{Key: versionEntry, Value: value}})
+			return x.add(ctx, database.Row{Part: database.References, Entry: database.Entry{Key: diskkey.StoreVersion, Value: value}})
 		}
 	}
 	return x.inOrder(ctx, setVersion(x.mark), func() error {
@@ -65,7 +66,7 @@ func (x *importer) copyReferences(ctx context.Context) error {
 			if r.Part != database.References {
 				return nil
 			}
-			if x.summary.count(r, damage != nil, x.Progress); damage != nil || r.Key == versionEntry {
+			if x.summary.count(r, damage != nil, x.Progress); damage != nil || r.Key == diskkey.StoreVersion {
 				return nil
 			}
 			return x.add(ctx, r)

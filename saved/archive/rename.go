@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
@@ -32,9 +33,9 @@ func (n *renamer) rename(it item) (r database.Row, isKept bool, err error) {
 	if o := objectIn(it.Row); o != nil && o.Kind != "" { // An object that is being removed has no kind.
 		o.Kind = kind
 		r.Entry, err = storage.ObjectEntry(id, o.Object)
-	} else if it.Key[:1] == expiryPrefix || it.Key[:1] == removalPrefix {
+	} else if it.Key[:1] == diskkey.ReceiptQueue || it.Key[:1] == diskkey.UnfinishedRemovals {
 		r.Value = []byte(kind + "/" + it.key)
-	} else if it.Key[:1] != ownPrefix {
+	} else if it.Key[:1] != diskkey.OwnEntries {
 		r.Value = replaceID(r.Value, oldID, id)
 	}
 	return r, true, err
@@ -44,7 +45,7 @@ func (n *renamer) rename(it item) (r database.Row, isKept bool, err error) {
 // both ends, so the message could take effect twice.
 func (n *renamer) checkMessage(r database.Row) error {
 	var m storeapi.Message
-	if len(n.names) == 0 || r.Key[:1] != outboxPrefix || !strings.Contains(r.Key, "/") || ref.Unmarshal(r.Value, &m) != nil {
+	if len(n.names) == 0 || r.Key[:1] != diskkey.Outbox || !strings.Contains(r.Key, "/") || ref.Unmarshal(r.Value, &m) != nil {
 		return nil
 	}
 	if n.names[feedOf(r)] == "" && n.names[m.Kind] == "" {
@@ -60,7 +61,7 @@ func (n *renamer) checkGrants(ctx context.Context, file io.ReaderAt) error {
 		return nil
 	}
 	return walk(ctx, file, func(it item) error {
-		if n.names[it.kind] == "" || it.idOffset != idDirect || it.Key[:1] != ownPrefix {
+		if n.names[it.kind] == "" || it.idOffset != idDirect || it.Key[:1] != diskkey.OwnEntries {
 			return nil
 		}
 		if row, isGrant := indexapi.ParseGrantEntry(it.Key[idDirect+idBytes:]); !isGrant || row != row.Root() {
@@ -79,7 +80,7 @@ func replaceID(value []byte, oldID, id string) []byte {
 // renumber appends an event to the feed of its object's new slot. Each object's events keep their order.
 func (n *renamer) renumber(kind string, old database.Row) (r database.Row, isKept bool, err error) {
 	var e storeapi.Event
-	if old.Key[:1] != eventsPrefix || ref.Unmarshal(old.Value, &e) != nil || e.Key == "" { // bookkeeping, or a removed event
+	if old.Key[:1] != diskkey.Events || ref.Unmarshal(old.Value, &e) != nil || e.Key == "" { // bookkeeping, or a removed event
 		return old, false, nil
 	}
 	if n.last == nil {
@@ -91,7 +92,7 @@ func (n *renamer) renumber(kind string, old database.Row) (r database.Row, isKep
 	r.Part = storeapi.SlotOf(storeapi.KeyID(kind, e.Key))
 	n.last[kind][r.Part]++
 	e.Number = n.last[kind][r.Part]
-	r.Key = string(binary.BigEndian.AppendUint64([]byte(eventsPrefix+kind+"/"), uint64(e.Number)))
+	r.Key = string(binary.BigEndian.AppendUint64([]byte(diskkey.Events+kind+"/"), uint64(e.Number)))
 	r.Value, err = ref.Marshal(&e)
 	return r, true, err
 }
@@ -102,7 +103,7 @@ func (n *renamer) endFeeds(ctx context.Context, b *batch) error {
 		for slot, last := range numbers {
 			value, err := ref.Marshal(&storeapi.Bounds{Last: last})
 			if err == nil && last > 0 {
-				err = b.add(ctx, database.Row{Part: slot, Entry: database.Entry{Key: boundsPrefix + kind, Value: value}})
+				err = b.add(ctx, database.Row{Part: slot, Entry: database.Entry{Key: diskkey.FeedBounds + kind, Value: value}})
 			}
 			if err != nil {
 				return err
@@ -114,7 +115,7 @@ func (n *renamer) endFeeds(ctx context.Context, b *batch) error {
 
 // renameStored returns the new row for an object of the saved references that has a renamed kind, or leads to one.
 func (n *renamer) renameStored(old database.Row) (r database.Row, isRenamed bool, err error) {
-	if old.Key[:1] != storage.Objects && old.Key[:1] != removedPrefix || len(old.Key) != 1+idBytes {
+	if old.Key[:1] != diskkey.Objects && old.Key[:1] != diskkey.RemovedObjects || len(old.Key) != 1+idBytes {
 		return old, false, nil
 	}
 	var o, target storeapi.Object

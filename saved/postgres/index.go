@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -29,9 +30,11 @@ func (h *held) storeOf(key string) string {
 // witnessOf returns the key of an empty entry that is written to a slot with each mark of a kind. The mark counts only while
 // both are from the same transaction. The import of earlier releases begins no term and doesn't know of indexes. But it takes
 // this entry for a part of the kind's feed, so it can't change the kind's objects until the entry is deleted.
-func witnessOf(kind string) string { return "b" + kind + "/" }
+func witnessOf(kind string) string { return diskkey.FeedBounds + kind + "/" }
 
-func isWitness(key string) bool { return strings.HasPrefix(key, "b") && strings.HasSuffix(key, "/") }
+func isWitness(key string) bool {
+	return strings.HasPrefix(key, diskkey.FeedBounds) && strings.HasSuffix(key, "/")
+}
 
 // partOf is like newPart, and separates the index entries from the others.
 func (h *held) partOf(f fence, entries []saved.Entry) part {

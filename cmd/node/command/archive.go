@@ -19,6 +19,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/spf13/cobra"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/saved/archive"
@@ -231,7 +232,7 @@ func (x *storeCommand) warnOfOtherStores(ctx context.Context, store database.Arc
 // nameOfReferences returns the name under which a store's saved references are published, or "" if it is unknown.
 func nameOfReferences(ctx context.Context, store database.Archive) string {
 	for r, err := range store.Snapshot(ctx, database.References, database.References) {
-		if err == nil && r.Key == "key" && len(r.Value) == ed25519.SeedSize {
+		if err == nil && r.Key == diskkey.StoreKey && len(r.Value) == ed25519.SeedSize {
 			return storeapi.StorePrefix + base64.RawURLEncoding.EncodeToString(ed25519.NewKeyFromSeed(r.Value).Public().(ed25519.PublicKey))
 		}
 	}

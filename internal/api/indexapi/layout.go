@@ -1,6 +1,10 @@
 package indexapi
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/vatwork/vatwork/internal/api/diskkey"
+)
 
 // Prefix begins the keys of all index entries. A shard's owner reads and writes them like its other entries, but the
 // database keeps those of all shards in one ordered range, which exports leave out.
@@ -12,7 +16,7 @@ import "strings"
 //	jKIND/mSHARD            a storeapi.IndexMark
 //
 // ID is an object's ID, which begins with its shard. A row's position is KEY\0ID.
-const Prefix = "j"
+const Prefix = diskkey.Indexes
 
 // Building is the value of a shard's notice.
 const Building = "building"

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 )
 
@@ -27,7 +28,7 @@ type Sampled struct {
 func SampleOf(kind Layout, entries func(shard int, prefix string) iter.Seq2[string, []byte]) (all []Sampled) {
 	var ids [storeapi.Slots][]string
 	for shard := range ids {
-		for _, prefix := range []string{kind.Lists() + string([]byte{byte(shard)}), "o"} {
+		for _, prefix := range []string{kind.Lists() + string([]byte{byte(shard)}), diskkey.Objects} {
 			examined := 0
 			for key, value := range entries(shard, prefix) {
 				if IsEntry(key) || storeapi.IsOwner(string(kind), value) {
@@ -51,7 +52,7 @@ func SampleOf(kind Layout, entries func(shard int, prefix string) iter.Seq2[stri
 	for place := range 2 * SampleDepth {
 		for shard, ids := range ids {
 			if place < len(ids) && len(all) < SampleObjects && size < PageBytes {
-				s := Sampled{ids[place], get(shard, "o"+ids[place]), get(shard, kind.Lists()+ids[place])}
+				s := Sampled{ids[place], get(shard, diskkey.Objects+ids[place]), get(shard, kind.Lists()+ids[place])}
 				all, size = append(all, s), size+len(s.Object)+len(s.List)
 			}
 		}

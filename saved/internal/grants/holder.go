@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/errcode"
@@ -107,7 +108,7 @@ func (t *Table) derive(ctx context.Context, held storeapi.GrantToken, holder tra
 
 // makeRoom returns an error unless a family can have another row. The caller holds its lock for deriving.
 func (t *Table) makeRoom(ctx context.Context, family storeapi.GrantTarget) error {
-	rows := storage.Selection{Prefix: t.Entries + family.ObjectID() + indexapi.GrantFamily(family.Row)}
+	rows := storage.Selection{Prefix: diskkey.OwnEntries + family.ObjectID() + indexapi.GrantFamily(family.Row)}
 	count, err := storage.CountEntries(ctx, t.lease, rows)
 	if err != nil {
 		return unread(err)

@@ -5,6 +5,7 @@ import (
 	"crypto/subtle"
 	"iter"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/errcode"
@@ -42,8 +43,8 @@ func (r *row) origin() storeapi.GrantRow { return storeapi.GrantRow(r.Origin) }
 func (r *row) hasDigest(digest []byte) bool { return subtle.ConstantTimeCompare(r.Digest, digest) == 1 }
 
 // entryKey returns the key of a row of the object with an id.
-func (c *Config) entryKey(object string, r storeapi.GrantRow) string {
-	return c.Entries + object + indexapi.GrantEntry(r)
+func entryKey(object string, r storeapi.GrantRow) string {
+	return diskkey.OwnEntries + object + indexapi.GrantEntry(r)
 }
 
 var errDamaged = errcode.Failed(&database.DamagedError{Err: storeapi.DamagedGrant}, errcode.Code(storeapi.DamagedGrant))
@@ -71,7 +72,7 @@ func (t *Table) readObject(ctx context.Context, kind, id string) (*storage.Objec
 
 // readRow returns a row, or nil.
 func (t *Table) readRow(ctx context.Context, object string, id storeapi.GrantRow) (*row, error) {
-	value, err := t.lease.Get(ctx, t.entryKey(object, id))
+	value, err := t.lease.Get(ctx, entryKey(object, id))
 	switch {
 	case err != nil && !storage.IsDamaged(err):
 		return nil, unread(err)
@@ -154,7 +155,7 @@ func markOrphans(rows []*row) []*row {
 // selectRows yields the entries of the object with an id, like keyed.Select.
 func (t *Table) selectRows(ctx context.Context, object string, s storage.Selection) iter.Seq2[database.Entry, error] {
 	return func(yield func(database.Entry, error) bool) {
-		s, own := s, t.Entries+object
+		s, own := s, diskkey.OwnEntries+object
 		s.Prefix, s.After = own+s.Prefix, own+s.After
 		for e, err := range storage.Entries(ctx, t.lease, s) {
 			e.Key = e.Key[min(len(own), len(e.Key)):]

@@ -21,7 +21,6 @@ type Config struct {
 	Trusted *expiry.Clock   // decides when expired ones may be deleted
 	Nodes   func() []string // for new links
 	Log     *slog.Logger    // limits repeats
-	Entries string          // An object's entries begin with this and its id.
 }
 
 // A Table has what a slot keeps in memory about grants: those that are being read or used, and the writes that are changing some.

@@ -121,7 +121,7 @@ func (t *Table) deleteEnded(ctx context.Context, at storeapi.GrantTarget) (delet
 		}
 		for _, r := range rows {
 			if !r.isRoot() && t.mayDelete(r) {
-				w.Entries = append(w.Entries, database.Entry{Key: t.entryKey(at.ObjectID(), r.id)})
+				w.Entries = append(w.Entries, database.Entry{Key: entryKey(at.ObjectID(), r.id)})
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/internal/node/owners"
@@ -86,9 +87,6 @@ func HasObjects(ctx context.Context, node *vatwork.Node, kind string) bool {
 	return has
 }
 
-// homes is the prefix of entries in the first slot. The kind follows.
-const homes = "h"
-
 // A home is what a node knows of the home of a kind. It is zero if the node knows nothing.
 type home struct {
 	state homeState
@@ -110,13 +108,13 @@ func parseHome(value []byte) home {
 func (h home) format() []byte { return append([]byte{byte(h.state)}, strings.Join(h.ids, " ")...) }
 
 func (f *File) setHome(ctx context.Context, kind string, h home) error {
-	return slotIn(f, 0).Set(ctx, database.Entry{Key: homes + kind, Value: h.format()})
+	return slotIn(f, 0).Set(ctx, database.Entry{Key: diskkey.Homes + kind, Value: h.format()})
 }
 
 // hasObjects reports whether the file has objects of a kind.
 func (f *File) hasObjects(ctx context.Context, kind string) (bool, error) {
 	for i := range storeapi.Slots {
-		for _, err := range storage.ReadObjects(ctx, slotIn(f, i), slog.New(slog.DiscardHandler), storage.Objects, "", kind) {
+		for _, err := range storage.ReadObjects(ctx, slotIn(f, i), slog.New(slog.DiscardHandler), diskkey.Objects, "", kind) {
 			return err == nil, err
 		}
 	}
@@ -135,7 +133,7 @@ func (f *File) usedKinds(ctx context.Context) (used []string) {
 
 // check returns an error unless this node is the home of a kind, or can become it.
 func (f *File) check(ctx context.Context, kind string) error {
-	value, err := slotIn(f, 0).Get(ctx, homes+kind)
+	value, err := slotIn(f, 0).Get(ctx, diskkey.Homes+kind)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/nodetest"
@@ -230,7 +231,7 @@ func TestDamage(t *testing.T) {
 		s.stop(t)
 		file, err := storage.OpenFile(filepath.Join(p.node.Data(), "objects.db"))
 		check(t, err)
-		for _, key := range []string{layout.Lists() + storeapi.KeyID("user", keys[0]), layout.Mark(0), storage.Objects + storeapi.KeyID("user", keys[1])} {
+		for _, key := range []string{layout.Lists() + storeapi.KeyID("user", keys[0]), layout.Mark(0), diskkey.Objects + storeapi.KeyID("user", keys[1])} {
 			check(t, file.Set(t.Context(), saved.Entry{Key: "\x00" + key, Value: []byte("damaged")}))
 		}
 		check(t, file.Close())

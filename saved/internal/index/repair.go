@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -94,19 +95,19 @@ func (s *Shard) commit(entries []database.Entry) error {
 // readObjects sets p.want and p.last.
 func (s *Shard) readObjects(ctx context.Context, p *page, after string) error {
 	k, count := s.keeper, 0
-	found, err := s.lease.Select(ctx, storage.Selection{Prefix: storage.Objects, After: storage.Objects + after, Owner: string(k.Kind), Bytes: pageBytes})
+	found, err := s.lease.Select(ctx, storage.Selection{Prefix: diskkey.Objects, After: diskkey.Objects + after, Owner: string(k.Kind), Bytes: pageBytes})
 	if err != nil {
 		return err
 	}
 	if found.HasMore {
-		p.last = found.Last[len(storage.Objects):]
+		p.last = found.Last[len(diskkey.Objects):]
 	}
 	for _, e := range found.Entries {
 		p.objects, p.bytes = p.objects+1, p.bytes+len(e.Value)
 		if count >= pageRows {
 			continue
 		}
-		id := e.Key[len(storage.Objects):]
+		id := e.Key[len(diskkey.Objects):]
 		o, err := storage.ReadObject(id, e.Value)
 		if err = cmp.Or(e.Damage, err); err != nil { // Its kind is unknown. If it has rows, it keeps them, and queries report it.
 			storage.LogDamaged(k.Log, id, err)

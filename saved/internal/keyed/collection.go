@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
@@ -26,7 +27,7 @@ func CollectionEntry(encode func(context.Context) (database.Entry, error)) Chang
 	return func(u *update) error {
 		e, err := encode(u.ctx)
 		if err == nil && e.Key != "" {
-			u.entries = append(u.entries, database.Entry{Key: ownEntries + u.object.id + e.Key, Value: e.Value})
+			u.entries = append(u.entries, database.Entry{Key: diskkey.OwnEntries + u.object.id + e.Key, Value: e.Value})
 		}
 		return err
 	}
@@ -59,7 +60,7 @@ func Select(ctx context.Context, s storage.Selection) iter.Seq2[database.Entry, 
 			yield(database.Entry{}, err)
 			return
 		}
-		s, own := s, ownEntries+o.id
+		s, own := s, diskkey.OwnEntries+o.id
 		s.Prefix = own + s.Prefix
 		if s.After != "" { // Otherwise the entry with the empty key counts, too.
 			s.After = own + s.After

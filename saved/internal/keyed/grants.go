@@ -27,7 +27,7 @@ import (
 
 func (s *Service) newGrantConfig() *grants.Config {
 	return &grants.Config{
-		Vat: s.vat, Clock: s.clock, Trusted: expiry.NewClock(s.clock, expiry.Settle, nil), Log: s.repeatLog, Entries: ownEntries,
+		Vat: s.vat, Clock: s.clock, Trusted: expiry.NewClock(s.clock, expiry.Settle, nil), Log: s.repeatLog,
 		Nodes: func() []string {
 			now, _ := s.slots.Owners(s.running, 0) // They are only a preference.
 			return references.GrantNodes(s.Node, now.Nodes)

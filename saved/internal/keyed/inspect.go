@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -95,7 +96,7 @@ func (s *Service) inspectReminder(rem reminder) storeapi.InspectedReminder {
 }
 
 func (r *record) inspectEntries(ctx context.Context, after string, x *storeapi.Inspected) error {
-	prefix, size := ownEntries+r.id, 0
+	prefix, size := diskkey.OwnEntries+r.id, 0
 	if after != "" { // Otherwise the entry with the empty key counts, too.
 		after = prefix + after
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved/database"
@@ -128,7 +129,7 @@ func TestWakeBehindUnknown(t *testing.T) {
 			t.Fatal(err)
 		}
 		key := reminder{id: id, at: time.Unix(1, 0)}.key()
-		if err := held[slot].Set(t.Context(), own, database.Entry{Key: key, Value: []byte{0}}, database.Entry{Key: wakeTimes + id, Value: []byte(key[1:9])}); err != nil {
+		if err := held[slot].Set(t.Context(), own, database.Entry{Key: key, Value: []byte{0}}, database.Entry{Key: diskkey.WakeTimes + id, Value: []byte(key[1:9])}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -169,7 +170,7 @@ func TestWakeUnserved(t *testing.T) {
 	s.say(t, "plans", "a")
 	id := storeapi.KeyID("room", "plans")
 	x, _ := s.slots.At(storeapi.SlotOf(id))
-	before, err := x.Get(t.Context(), storage.Objects+id)
+	before, err := x.Get(t.Context(), diskkey.Objects+id)
 	if err != nil || before == nil {
 		t.Fatalf("Get() = %q, %v, want an entry", before, err)
 	}
@@ -184,7 +185,7 @@ func TestWakeUnserved(t *testing.T) {
 		}
 	}
 	var all []reminder
-	for e, err := range x.Range(t.Context(), wakeQueue, "") {
+	for e, err := range x.Range(t.Context(), diskkey.WakeQueue, "") {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -193,7 +194,7 @@ func TestWakeUnserved(t *testing.T) {
 	if want := (reminder{id: id, at: retry, attempts: 1, next: next}); len(all) != 1 || all[0] != want {
 		t.Errorf("due are %v, want %v", all, want)
 	}
-	if after, err := x.Get(t.Context(), storage.Objects+id); err != nil || string(after) != string(before) {
+	if after, err := x.Get(t.Context(), diskkey.Objects+id); err != nil || string(after) != string(before) {
 		t.Errorf("the entry of the object is %q, %v, want %q", after, err, before)
 	}
 }
@@ -226,14 +227,14 @@ func TestReminderOfRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := x.Set(t.Context(), database.Entry{Key: d.key(), Value: d.value()}, database.Entry{Key: reminderLists + d.id, Value: list}); err != nil {
+	if err := x.Set(t.Context(), database.Entry{Key: d.key(), Value: d.value()}, database.Entry{Key: diskkey.ReminderLists + d.id, Value: list}); err != nil {
 		t.Fatal(err)
 	}
 	for x.alarms[d.queue()].set(d.at); list != nil && err == nil; time.Sleep(time.Millisecond) {
-		list, err = x.Get(t.Context(), reminderLists+d.id)
+		list, err = x.Get(t.Context(), diskkey.ReminderLists+d.id)
 	}
 	s.say(t, "plans", "a")
-	if own, err := x.Get(t.Context(), storage.Objects+d.id); own == nil || err != nil || len(woken) > 0 {
+	if own, err := x.Get(t.Context(), diskkey.Objects+d.id); own == nil || err != nil || len(woken) > 0 {
 		t.Errorf("the entry of the object is %q, %v, and %d reminders came, want an entry and no reminder", own, err, len(woken))
 	}
 }
@@ -248,18 +249,18 @@ func TestReminderNotInherited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := x.Set(t.Context(), database.Entry{Key: reminderLists + old.id, Value: list}); err != nil {
+	if err := x.Set(t.Context(), database.Entry{Key: diskkey.ReminderLists + old.id, Value: list}); err != nil {
 		t.Fatal(err)
 	}
 	s.say(t, "plans", "a")
-	if list, err := x.Get(t.Context(), reminderLists+old.id); list != nil || err != nil {
+	if list, err := x.Get(t.Context(), diskkey.ReminderLists+old.id); list != nil || err != nil {
 		t.Errorf("the new object has the reminders %q, %v", list, err)
 	}
 	queued := database.Entry{Key: old.key(), Value: old.value()} // only now, so that it is not due before the new object is there
 	if err := x.Set(t.Context(), queued); err != nil {
 		t.Fatal(err)
 	}
-	for x.alarms[namedQueue].set(old.at); queued.Value != nil && err == nil; time.Sleep(time.Millisecond) {
+	for x.alarms[diskkey.ReminderQueue].set(old.at); queued.Value != nil && err == nil; time.Sleep(time.Millisecond) {
 		queued.Value, err = x.Get(t.Context(), queued.Key)
 	}
 	if err != nil || len(woken) > 0 {
@@ -276,10 +277,10 @@ func TestReminderOfHalfRemoved(t *testing.T) {
 	list, listErr := schedule{old.name: old}.list()
 	mark, err := storage.ObjectEntry(old.id, storeapi.Object{})
 	queued := database.Entry{Key: old.key(), Value: old.value()}
-	if err := errors.Join(listErr, err, x.Set(t.Context(), mark, queued, database.Entry{Key: reminderLists + old.id, Value: list})); err != nil {
+	if err := errors.Join(listErr, err, x.Set(t.Context(), mark, queued, database.Entry{Key: diskkey.ReminderLists + old.id, Value: list})); err != nil {
 		t.Fatal(err)
 	}
-	for x.alarms[namedQueue].set(old.at); queued.Value != nil && err == nil; time.Sleep(time.Millisecond) {
+	for x.alarms[diskkey.ReminderQueue].set(old.at); queued.Value != nil && err == nil; time.Sleep(time.Millisecond) {
 		queued.Value, err = x.Get(t.Context(), queued.Key)
 	}
 	if failed := s.failedWakes.Load(); err != nil || failed > 0 {

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
@@ -116,7 +117,7 @@ func (t *receipts) rebuildFilter(ctx context.Context, claims int) {
 // scan returns a filter of the stored receipts. If the slot has had too few claims to be worth it, the result is a filter
 // that has not been built, with room for that many.
 func (t *receipts) scan(ctx context.Context, claims int) (receiptFilter, error) {
-	queue := storage.Selection{Prefix: receiptQueue, Want: storage.Keys}
+	queue := storage.Selection{Prefix: diskkey.ReceiptQueue, Want: storage.Keys}
 	count, err := storage.CountEntries(ctx, t.slot, queue)
 	if err != nil || count == 0 {
 		return newReceiptFilter(nil), err

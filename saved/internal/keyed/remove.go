@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -16,12 +17,6 @@ import (
 // the slot's owner finishes it, or the object does when it is opened again.
 //
 // Earlier releases write only the mark. To find those, each owner scans the slot's objects once, in the background.
-
-// Entries in a slot.
-const (
-	unfinishedRemovals = "u" // then the object's id; the value is KIND/KEY, for package archive
-	lastScan           = "u" // The value is the time of the last scan for marks. Slots with few objects don't have it.
-)
 
 // scanPause is the least time between two scans of a slot with more than a page of objects, however often it moves.
 const scanPause = 24 * time.Hour
@@ -38,7 +33,7 @@ func (r *record) remove(ctx context.Context, u *update) (err error) {
 		return err
 	}
 	u.isRemoval = true
-	u.entries = append(u.entries, mark, database.Entry{Key: unfinishedRemovals + r.id, Value: []byte(r.kind.Name + "/" + r.key)})
+	u.entries = append(u.entries, mark, database.Entry{Key: diskkey.UnfinishedRemovals + r.id, Value: []byte(r.kind.Name + "/" + r.key)})
 	for name := range all {
 		u.reminders = append(u.reminders, reschedule{name, func(old reminder) reminder { return old.movedTo(time.Time{}) }})
 	}
@@ -73,7 +68,7 @@ func (r *record) finishRemoving(ctx context.Context) error {
 // deleteMarked deletes the entries of an object that is marked as removed, and the mark after them. The caller holds the
 // object's lock in x.removals.
 func (x *slot) deleteMarked(ctx context.Context, id string) error {
-	for own := (storage.Selection{Prefix: ownEntries + id, Want: storage.Keys, Limit: MaxEntries}); ctx.Err() == nil; {
+	for own := (storage.Selection{Prefix: diskkey.OwnEntries + id, Want: storage.Keys, Limit: MaxEntries}); ctx.Err() == nil; {
 		page, err := x.Select(ctx, own)
 		if err != nil {
 			return err
@@ -83,7 +78,7 @@ func (x *slot) deleteMarked(ctx context.Context, id string) error {
 			some = append(some, database.Entry{Key: e.Key})
 		}
 		if !page.HasMore {
-			return x.Set(ctx, append(some, database.Entry{Key: storage.Objects + id}, database.Entry{Key: unfinishedRemovals + id})...)
+			return x.Set(ctx, append(some, database.Entry{Key: diskkey.Objects + id}, database.Entry{Key: diskkey.UnfinishedRemovals + id})...)
 		}
 		if err := x.Set(ctx, some...); err != nil {
 			return err
@@ -168,12 +163,12 @@ func (x *slot) finishRemovals(ctx context.Context) error {
 
 // finishListed finishes the removals that are listed as unfinished, and reads the time of the last scan.
 func (x *slot) finishListed(ctx context.Context, now time.Time) error {
-	for e, err := range x.Range(ctx, unfinishedRemovals, "") {
+	for e, err := range x.Range(ctx, diskkey.UnfinishedRemovals, "") {
 		if err != nil && !storage.IsDamaged(err) {
 			return err
 		}
-		if e.Key != lastScan {
-			if err := x.finishRemoval(ctx, e.Key[len(unfinishedRemovals):]); err != nil {
+		if e.Key != diskkey.LastScan {
+			if err := x.finishRemoval(ctx, e.Key[len(diskkey.UnfinishedRemovals):]); err != nil {
 				return err
 			}
 		} else if len(e.Value) == 8 {
@@ -186,14 +181,14 @@ func (x *slot) finishListed(ctx context.Context, now time.Time) error {
 // scanForMarks finishes the removals that earlier releases have begun.
 func (x *slot) scanForMarks(ctx context.Context, now time.Time) error {
 	objects := 0
-	for s, hasMore := (storage.Selection{Prefix: storage.Objects, MaxValueBytes: storage.MaxMarkBytes}), true; hasMore; {
+	for s, hasMore := (storage.Selection{Prefix: diskkey.Objects, MaxValueBytes: storage.MaxMarkBytes}), true; hasMore; {
 		page, err := x.Select(ctx, s)
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
 		for _, e := range page.Entries {
 			if storage.IsMark(e.Value) {
-				if err := x.finishRemoval(ctx, e.Key[len(storage.Objects):]); err != nil {
+				if err := x.finishRemoval(ctx, e.Key[len(diskkey.Objects):]); err != nil {
 					return err
 				}
 			}
@@ -203,18 +198,18 @@ func (x *slot) scanForMarks(ctx context.Context, now time.Time) error {
 	if objects <= storage.PageSize {
 		return nil
 	}
-	return x.Set(ctx, database.Entry{Key: lastScan, Value: timeBytes(now)})
+	return x.Set(ctx, database.Entry{Key: diskkey.LastScan, Value: timeBytes(now)})
 }
 
 // finishRemoval finishes the removal of the object with an id, if that is still marked.
 func (x *slot) finishRemoval(ctx context.Context, id string) error {
 	defer x.removals.lock(id)()
-	value, err := x.Get(ctx, storage.Objects+id)
+	value, err := x.Get(ctx, diskkey.Objects+id)
 	switch {
 	case err != nil && !storage.IsDamaged(err):
 		return err
 	case storage.IsMark(value):
 		return x.deleteMarked(ctx, id)
 	}
-	return x.Set(ctx, database.Entry{Key: unfinishedRemovals + id}) // An earlier release has finished the removal.
+	return x.Set(ctx, database.Entry{Key: diskkey.UnfinishedRemovals + id}) // An earlier release has finished the removal.
 }

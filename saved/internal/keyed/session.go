@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
@@ -86,7 +87,7 @@ func (s *session) Keys(ctx context.Context, after string) (keys []string, hasMor
 	if after != "" {
 		after = storeapi.KeyID(s.kind.Name, after)
 	}
-	for o, err := range storage.ReadObjects(ctx, s.slot, s.slot.service.Log, storage.Objects, after, s.kind.Name) {
+	for o, err := range storage.ReadObjects(ctx, s.slot, s.slot.service.Log, diskkey.Objects, after, s.kind.Name) {
 		isListed := true
 		if err == nil && o.IsImplicit {
 			isListed, err = s.slot.hasOwnData(ctx, o.ID)

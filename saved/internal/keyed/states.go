@@ -3,6 +3,7 @@ package keyed
 import (
 	"context"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -22,12 +23,12 @@ func (s *Service) States(ctx context.Context, kind string, slot uint16, after []
 	if !has {
 		return page, s.lacks(int(slot))
 	}
-	found, err := x.Select(ctx, storage.Selection{Prefix: storage.Objects, After: string(after), Owner: kind, Bytes: statePageBytes})
+	found, err := x.Select(ctx, storage.Selection{Prefix: diskkey.Objects, After: string(after), Owner: kind, Bytes: statePageBytes})
 	if err != nil {
 		return page, exception.Unread("the durable objects", err)
 	}
 	for _, e := range found.Entries {
-		id := e.Key[len(storage.Objects):]
+		id := e.Key[len(diskkey.Objects):]
 		o, err := storage.ReadObject(id, e.Value)
 		if e.Damage != nil {
 			err = e.Damage

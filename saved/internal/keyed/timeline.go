@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/saved/internal/commit"
-	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
 // path returns the name of the object's actor.
@@ -64,10 +64,10 @@ func (r *record) describe(u *update, next schedule) string {
 		changes = append(changes, r.kind.Describe(u.recipe))
 	}
 	for _, e := range u.entries {
-		switch key, isOwn := strings.CutPrefix(e.Key, ownEntries+r.id); {
+		switch key, isOwn := strings.CutPrefix(e.Key, diskkey.OwnEntries+r.id); {
 		case isOwn:
 			changes = append(changes, r.describeEntry(key, e.Value))
-		case e.Key == storage.Objects+r.id && u.recipe == nil:
+		case e.Key == diskkey.Objects+r.id && u.recipe == nil:
 			changes = append(changes, "its removal")
 		}
 	}

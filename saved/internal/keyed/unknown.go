@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 )
@@ -13,7 +14,7 @@ import (
 // NoteUnknownFields records that an entry of the object whose method runs with ctx has fields that the program doesn't know.
 func NoteUnknownFields(ctx context.Context, key string) {
 	if a, o, err := methodOf(ctx); err == nil {
-		a.NoteUnknownFields(ownEntries + o.id + key)
+		a.NoteUnknownFields(diskkey.OwnEntries + o.id + key)
 	}
 }
 
@@ -31,7 +32,7 @@ func (s *Service) newDropCounter() *prometheus.CounterVec {
 // reportDrops reports the unknown fields that a write of the method with ctx drops.
 func (r *record) reportDrops(ctx context.Context, u *update) {
 	isValue := func(key string) bool {
-		key, isOwn := strings.CutPrefix(key, ownEntries+r.id)
+		key, isOwn := strings.CutPrefix(key, diskkey.OwnEntries+r.id)
 		_, _, isInCollection := indexapi.ParseEntry(key)
 		return isOwn && isInCollection
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/lock"
@@ -15,9 +16,6 @@ import (
 // A database with a full disk still answers, so renewals don't notice it. Failed writes alone don't tell either: one may have
 // been refused for its content, or may be the last for hours. So after a failure, the node probes with a write of its own, and
 // keeps doing that until one succeeds.
-
-// probeEntry is the key of a probe's entry in a slot. It is deleted at once, and earlier releases ignore it.
-const probeEntry = "zprobe"
 
 // A probe is as large as the failed writes, within these bounds. Small writes often still fit into a full disk's free pages.
 const (
@@ -113,8 +111,8 @@ func (x *slot) probe(ctx context.Context, bytes int) error {
 	value := make([]byte, bytes)
 	rand.Read(value) // The database must not compress it.
 	db, ctx := x.Database, context.WithoutCancel(ctx)
-	if err := db.Set(ctx, database.Entry{Key: probeEntry, Value: value}); err != nil {
+	if err := db.Set(ctx, database.Entry{Key: diskkey.Probe, Value: value}); err != nil {
 		return err
 	}
-	return db.Set(ctx, database.Entry{Key: probeEntry})
+	return db.Set(ctx, database.Entry{Key: diskkey.Probe})
 }

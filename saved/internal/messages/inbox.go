@@ -9,6 +9,7 @@ import (
 	"sort"
 	"sync/atomic"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -19,11 +20,8 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
-// inboxEntries, the receiver's kind, "/", the sender's kind, "/" and the sender's slot are the key of a channel's intervals.
-const inboxEntries = "d"
-
 func channelEntry(kind string, from Shard) string {
-	return inboxEntries + kind + "/" + from.Kind + "/" + string([]byte{byte(from.Slot)})
+	return diskkey.Inbox + kind + "/" + from.Kind + "/" + string([]byte{byte(from.Slot)})
 }
 
 // An Inbox deduplicates the messages for a slot's objects.
@@ -83,7 +81,7 @@ func (in *Inbox) loadLocked(ctx context.Context) error {
 	}
 	_ = in.latest.Wait() // The writes after a failed one are dropped.
 	in.latest, in.done = nil, map[string]intervals{}
-	for e, err := range in.lease.Range(ctx, inboxEntries, "") {
+	for e, err := range in.lease.Range(ctx, diskkey.Inbox, "") {
 		switch {
 		case err != nil && !storage.IsDamaged(err):
 			return unread(err)

@@ -11,6 +11,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -121,7 +122,7 @@ type storedMessage struct {
 
 // scan reads all messages, with as many bodies as fit into room. last is at least their highest number.
 func (o *Outbox) scan(ctx context.Context, room int) (found []storedMessage, last uint64, _ error) {
-	for e, err := range o.lease.Range(ctx, outboxEntries, "") {
+	for e, err := range o.lease.Range(ctx, diskkey.Outbox, "") {
 		if err != nil && !storage.IsDamaged(err) {
 			return nil, 0, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -16,12 +17,8 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/route"
 )
 
-// outboxEntries, the sender's kind, "/" and a number are the key of a storeapi.Message. The entry without the last two
-// holds a number that the kind's messages have not exceeded. These entries belong to no object, so removing one keeps them.
-const outboxEntries = "q"
-
 func messageKey(kind string, number uint64) string {
-	return string(binary.BigEndian.AppendUint64([]byte(outboxEntries+kind+"/"), number))
+	return string(binary.BigEndian.AppendUint64([]byte(diskkey.Outbox+kind+"/"), number))
 }
 
 // reservedNumbers is how many message numbers one write reserves, so that the following ones need not store a counter.
@@ -127,7 +124,7 @@ func (o *Outbox) Append(w *commit.Write, from route.Address, all []Outgoing, enq
 	r := o.reserved[from.Kind]
 	if r == nil || last > r.upTo || r.hasFailed.Load() {
 		r = &reservation{upTo: last + reservedNumbers, write: w}
-		w.Entries = append(w.Entries, database.Entry{Key: outboxEntries + from.Kind, Value: binary.BigEndian.AppendUint64(nil, r.upTo)})
+		w.Entries = append(w.Entries, database.Entry{Key: diskkey.Outbox + from.Kind, Value: binary.BigEndian.AppendUint64(nil, r.upTo)})
 		w.Ended = append(w.Ended, func(err error) { r.hasFailed.Store(err != nil) })
 	} else {
 		w.After = append(w.After, r.write)

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
@@ -38,12 +39,12 @@ func (a adminServer) Revoke(ctx context.Context, id string) (found bool, err err
 func (s *Store) List(ctx context.Context, after string) iter.Seq2[storeapi.Listed, error] {
 	return func(yield func(storeapi.Listed, error) bool) {
 		holders := s.inUse.holders()
-		for e, err := range s.database().Range(ctx, byDigest, byDigest+after) {
+		for e, err := range s.database().Range(ctx, diskkey.References, diskkey.References+after) {
 			if err != nil && !storage.IsDamaged(err) {
 				yield(storeapi.Listed{}, err)
 				return
 			}
-			d := digest(e.Key[len(byDigest):])
+			d := digest(e.Key[len(diskkey.References):])
 			l := storeapi.Listed{Digest: []byte(d), Kind: "?", Holders: holders[d]}
 			if r, damage := decode(d, e.Value); err == nil && damage == nil {
 				l.Reference = r.Reference
@@ -81,7 +82,7 @@ func (s *Store) find(ctx context.Context, id string) (digest, error) {
 		// The error leaves out the text, which may have a secret.
 		return "", storeapi.Refuse(storeapi.InvalidArgument, "a text of %d bytes is no saved reference: want its URI, or the id that the list shows", len(id))
 	}
-	found, err := s.digestsAt(ctx, byDigest+string(prefix))
+	found, err := s.digestsAt(ctx, diskkey.References+string(prefix))
 	switch {
 	case err != nil || len(found) == 0:
 		return "", err

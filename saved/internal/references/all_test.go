@@ -14,6 +14,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	chat "github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/references"
@@ -160,7 +161,7 @@ func TestAllExpired(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	db.damage(storage.Objects + string(ref.Object))
+	db.damage(diskkey.Objects + string(ref.Object))
 	if got := fmt.Sprint(h.titles(t, nil)); got != "map[ends later:1 live:1 shared:1]" {
 		t.Errorf("All() yields %s", got)
 	}

@@ -9,26 +9,12 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat/ref"
-)
-
-// The keys of entries, besides those of objects (storage.Objects). All versions read them, so none may change.
-const (
-	keyEntry    = "key"     // the private key of the store, in its seed form
-	formatEntry = "version" // formatNow
-
-	byDigest       = "r" // and the digest: a storeapi.Reference
-	removedObjects = "g" // and the id of an object: its storeapi.Object, until OnRemove has succeeded
-
-	// Indexes of references. The digest comes last in their keys, and their value is present.
-	byObject = "i" // and the id of the object
-	byOrigin = "c" // and the digest of the reference whose holder has saved this one
-	byRoot   = "t" // and the digest of the first reference in the chain of origins
-	byExpiry = "x" // and the time: see expiryKey
 )
 
 const formatNow = "1" // the version of the entries that this package writes
@@ -38,7 +24,7 @@ var present = []byte{1}
 
 // loadKey reads the key of the store, or makes one for a new store.
 func (s *Store) loadKey(ctx context.Context) error {
-	version, err := s.database().Get(ctx, formatEntry)
+	version, err := s.database().Get(ctx, diskkey.StoreVersion)
 	if err != nil {
 		return err
 	}
@@ -47,7 +33,7 @@ func (s *Store) loadKey(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return s.database().Set(ctx, database.Entry{Key: formatEntry, Value: []byte(formatNow)}, database.Entry{Key: keyEntry, Value: s.key.Seed()})
+		return s.database().Set(ctx, database.Entry{Key: diskkey.StoreVersion, Value: []byte(formatNow)}, database.Entry{Key: diskkey.StoreKey, Value: s.key.Seed()})
 	}
 	if strings.HasPrefix(string(version), "import ") { // see package archive
 		return errors.New(`an import of the saved references has not finished: run the same "vatnode saved import" again`)
@@ -55,7 +41,7 @@ func (s *Store) loadKey(ctx context.Context) error {
 	if string(version) != formatNow {
 		return fmt.Errorf("the store has entries of version %.20q, and this program knows %s: use a newer program", version, formatNow)
 	}
-	seed, err := s.database().Get(ctx, keyEntry)
+	seed, err := s.database().Get(ctx, diskkey.StoreKey)
 	if err != nil {
 		return err
 	}
@@ -80,7 +66,7 @@ func (r *reference) entries() ([]database.Entry, error) {
 	entry := r.Reference
 	entry.Terms = sealed(r.Terms)
 	value, err := ref.Marshal(&entry)
-	all := []database.Entry{{Key: byDigest + string(r.digest), Value: value}}
+	all := []database.Entry{{Key: diskkey.References + string(r.digest), Value: value}}
 	for _, key := range r.indexes() {
 		all = append(all, database.Entry{Key: key, Value: present})
 	}
@@ -89,9 +75,9 @@ func (r *reference) entries() ([]database.Entry, error) {
 
 // indexes returns the keys of the index entries for r.
 func (r *reference) indexes() []string {
-	keys := []string{byObject + string(r.Object) + string(r.digest)}
+	keys := []string{diskkey.ReferencesByObject + string(r.Object) + string(r.digest)}
 	if len(r.Origin) > 0 {
-		keys = append(keys, byOrigin+string(r.Origin)+string(r.digest), byRoot+string(r.Root)+string(r.digest))
+		keys = append(keys, diskkey.ReferencesByOrigin+string(r.Origin)+string(r.digest), diskkey.ReferencesByRoot+string(r.Root)+string(r.digest))
 	}
 	if r.Terms.Expires != 0 {
 		keys = append(keys, expiryKey(r.Terms.Expires)+string(r.digest))
@@ -100,12 +86,12 @@ func (r *reference) indexes() []string {
 }
 
 func expiryKey(nanoseconds int64) string {
-	return byExpiry + string(binary.BigEndian.AppendUint64(nil, uint64(nanoseconds)))
+	return diskkey.ReferencesByExpiry + string(binary.BigEndian.AppendUint64(nil, uint64(nanoseconds)))
 }
 
 // read returns the entry of a reference.
 func (s *Store) read(ctx context.Context, d digest) (*reference, error) {
-	value, err := s.get(ctx, byDigest+string(d))
+	value, err := s.get(ctx, diskkey.References+string(d))
 	if err != nil {
 		return nil, err
 	}
@@ -140,13 +126,13 @@ func (s *Store) get(ctx context.Context, key string) ([]byte, error) {
 func (s *Store) readAll(ctx context.Context, d digest) (*reference, []string, error) {
 	r, err := s.read(ctx, d)
 	if err == nil {
-		return r, append(r.indexes(), byDigest+string(d)), nil
+		return r, append(r.indexes(), diskkey.References+string(d)), nil
 	}
 	if !storage.IsDamaged(err) {
 		return nil, nil, err
 	}
-	r, keys := &reference{digest: d}, []string{byDigest + string(d)}
-	for _, index := range []string{byObject, byOrigin, byRoot, byExpiry} {
+	r, keys := &reference{digest: d}, []string{diskkey.References + string(d)}
+	for _, index := range []string{diskkey.ReferencesByObject, diskkey.ReferencesByOrigin, diskkey.ReferencesByRoot, diskkey.ReferencesByExpiry} {
 		for e, err := range s.database().Range(ctx, index, "") {
 			if err != nil && !storage.IsDamaged(err) {
 				return nil, nil, err
@@ -155,8 +141,8 @@ func (s *Store) readAll(ctx context.Context, d digest) (*reference, []string, er
 				continue
 			}
 			keys = append(keys, e.Key)
-			if index == byObject {
-				r.Object = []byte(e.Key[len(byObject) : len(e.Key)-len(d)])
+			if index == diskkey.ReferencesByObject {
+				r.Object = []byte(e.Key[len(diskkey.ReferencesByObject) : len(e.Key)-len(d)])
 			}
 		}
 	}

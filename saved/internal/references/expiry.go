@@ -6,12 +6,10 @@ import (
 	"math"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/saved/internal/expiry"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
-
-// waitingEntry is the key of the entry of the store's expiry.Sweeper.
-const waitingEntry = "z"
 
 // removeExpired is the function for expiry.Sweeper.Sweep. An expired reference is refused at once, but stays in the database
 // for at least expiry.Settle, so that its holders learn why.
@@ -50,7 +48,7 @@ func (s *Store) revokeExpired(ctx context.Context, now time.Time) error {
 // expired returns up to most references that end before now and are still in the database.
 func (s *Store) expired(ctx context.Context, now time.Time, most int) (all []digest, err error) {
 	end := expiryKey(now.UnixNano())
-	for e, err := range storage.Entries(ctx, s.database(), storage.Selection{Prefix: byExpiry, Before: end}) {
+	for e, err := range storage.Entries(ctx, s.database(), storage.Selection{Prefix: diskkey.ReferencesByExpiry, Before: end}) {
 		if err != nil && !storage.IsDamaged(err) {
 			return nil, err
 		}
@@ -79,7 +77,7 @@ func (s *Store) unreachable(ctx context.Context, now time.Time) (map[string]bool
 	}
 	all := map[string]bool{}
 	for object, n := range count {
-		references, err := s.digestsAt(ctx, byObject+object)
+		references, err := s.digestsAt(ctx, diskkey.ReferencesByObject+object)
 		if err != nil {
 			return nil, err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -22,10 +23,10 @@ type (
 )
 
 const (
-	Prefix         = byDigest
-	FormatEntry    = formatEntry
-	KeyEntry       = keyEntry
-	RemovedObjects = removedObjects
+	Prefix         = diskkey.References
+	FormatEntry    = diskkey.StoreVersion
+	KeyEntry       = diskkey.StoreKey
+	RemovedObjects = diskkey.RemovedObjects
 	MaxExpired     = maxExpired
 )
 

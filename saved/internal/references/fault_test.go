@@ -13,9 +13,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	chat "github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/references"
-	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/saved/savedapi"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -75,7 +75,7 @@ func TestDamagedEntry(t *testing.T) {
 	_, err = Restore[chat.Room](t.Context(), h.node, byIt)
 	wantError(t, err, "no such saved reference")
 	for e := range inner(h.store).Entries().Range(t.Context(), "", "") {
-		if strings.Contains(e.Key, string(ref.Digest())) || e.Key == storage.Objects+string(ref.Object) {
+		if strings.Contains(e.Key, string(ref.Digest())) || e.Key == diskkey.Objects+string(ref.Object) {
 			t.Errorf("the store still has %q", e.Key)
 		}
 	}

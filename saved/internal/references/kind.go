@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -39,7 +40,7 @@ func (k *Kind) Each(ctx context.Context, f func(*storage.Object) bool) error {
 	if err != nil {
 		return fmt.Errorf("saved: reading which references have expired: %w", err)
 	}
-	for o, err := range storage.ReadObjects(ctx, s.database(), s.Logger, storage.Objects, "", k.Name) {
+	for o, err := range storage.ReadObjects(ctx, s.database(), s.Logger, diskkey.Objects, "", k.Name) {
 		if err != nil {
 			return fmt.Errorf("saved: reading the objects of the kind %q: %w", k.Name, err)
 		}
@@ -55,7 +56,7 @@ func (k *Kind) Migrate(ctx context.Context, convert func(recipe []byte) ([]byte,
 	if k.Store == nil {
 		return 0, k.errNoStore()
 	}
-	for o, err := range storage.ReadObjects(ctx, k.Store.database(), k.Store.Logger, storage.Objects, "", k.Name) {
+	for o, err := range storage.ReadObjects(ctx, k.Store.database(), k.Store.Logger, diskkey.Objects, "", k.Name) {
 		if err != nil {
 			return written, err
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -79,7 +80,7 @@ func (l linksServer) RevokeAll(ctx context.Context, kind, key string) error {
 		return err
 	}
 	for { // Holders may save further links meanwhile, and Share makes independent ones.
-		all, err := l.store.digestsAt(ctx, byObject+storeapi.KeyID(kind, key))
+		all, err := l.store.digestsAt(ctx, diskkey.ReferencesByObject+storeapi.KeyID(kind, key))
 		if err != nil {
 			return err
 		}

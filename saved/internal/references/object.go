@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/exception"
@@ -34,7 +35,7 @@ func (t target) name() string {
 
 // readTarget reads the entry of an object. It returns ErrNone if the object was removed with its last reference.
 func (s *Store) readTarget(ctx context.Context, id string) (target, error) {
-	value, err := s.get(ctx, storage.Objects+id)
+	value, err := s.get(ctx, diskkey.Objects+id)
 	if err != nil {
 		return target{}, err
 	}

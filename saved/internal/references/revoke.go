@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
@@ -88,7 +89,7 @@ func (s *Store) addReferences(ctx context.Context, r *removal, digests []digest)
 		for _, key := range keys {
 			r.entries = append(r.entries, database.Entry{Key: key})
 		}
-		saved, err := s.digestsAt(ctx, byOrigin+string(x.digest))
+		saved, err := s.digestsAt(ctx, diskkey.ReferencesByOrigin+string(x.digest))
 		if err != nil {
 			return err
 		}
@@ -106,7 +107,7 @@ func (s *Store) addObjects(ctx context.Context, r *removal) error {
 			continue
 		}
 		isSeen[object] = true
-		others, err := s.digestsAt(ctx, byObject+object)
+		others, err := s.digestsAt(ctx, diskkey.ReferencesByObject+object)
 		if err != nil {
 			return err
 		}
@@ -116,7 +117,7 @@ func (s *Store) addObjects(ctx context.Context, r *removal) error {
 		if err := s.keepForOnRemove(ctx, r, object); err != nil {
 			return err
 		}
-		r.entries = append(r.entries, database.Entry{Key: storage.Objects + object})
+		r.entries = append(r.entries, database.Entry{Key: diskkey.Objects + object})
 		r.objects = append(r.objects, object)
 	}
 	return nil
@@ -136,7 +137,7 @@ func (s *Store) keepForOnRemove(ctx context.Context, r *removal, object string) 
 		return err
 	}
 	value, err := ref.Marshal(&o.Object)
-	r.entries = append(r.entries, database.Entry{Key: removedObjects + object, Value: value})
+	r.entries = append(r.entries, database.Entry{Key: diskkey.RemovedObjects + object, Value: value})
 	return err
 }
 
@@ -173,7 +174,7 @@ func (s *Store) keepCleaningUp(ctx context.Context) {
 func (s *Store) cleanUp(ctx context.Context, l *lease.Lease) (areBusy bool, err error) {
 	ctx, end := lease.Bind(ctx, l.Lost)
 	defer end(nil)
-	for o, err := range storage.ReadObjects(ctx, l, s.Logger, removedObjects, "", "") {
+	for o, err := range storage.ReadObjects(ctx, l, s.Logger, diskkey.RemovedObjects, "", "") {
 		if err != nil {
 			return areBusy, err
 		}
@@ -189,7 +190,7 @@ func (s *Store) cleanUp(ctx context.Context, l *lease.Lease) (areBusy bool, err 
 			syncutil.CutLong(s.Logger).Error("cleaning up after a saved object failed, and is tried again", "kind", k.Name, "object", storeapi.ObjectName(o.ID), "err", err)
 			continue
 		}
-		if err := l.Set(context.WithoutCancel(ctx), database.Entry{Key: removedObjects + o.ID}); err != nil {
+		if err := l.Set(context.WithoutCancel(ctx), database.Entry{Key: diskkey.RemovedObjects + o.ID}); err != nil {
 			return areBusy, err
 		}
 	}

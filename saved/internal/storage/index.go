@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/saved/database"
 )
@@ -99,7 +100,7 @@ func (x *FileIndexes) Scan(_ context.Context, s indexapi.Scan) (found indexapi.S
 		for ; string(key) >= from && string(key) < to && !found.IsFull(s.Limit); key, _ = step() {
 			row := string(key[len(IndexShard):])
 			id := indexapi.IDOf(row)
-			object, _ := get(tx, id[:1]+Objects+id) // nil if it is damaged
+			object, _ := get(tx, id[:1]+diskkey.Objects+id) // nil if it is damaged
 			found.Add(row, object)
 		}
 		return nil
@@ -144,14 +145,11 @@ func seekBefore(c *bbolt.Cursor, end string) (key, sealed []byte) {
 	return c.Prev()
 }
 
-// Incomplete and a kind are the key of an entry in shard 0 while the kind is being imported or removed.
-const Incomplete = "!"
-
 // ReplacedKinds returns the kinds whose import or removal begins with the given rows. That changes objects without a new
 // term, so an implementation of database.Archive must then delete the kinds' index entries.
 func ReplacedKinds(rows []database.Row) (kinds []indexapi.Layout) {
 	for _, r := range rows {
-		if kind, is := strings.CutPrefix(r.Key, Incomplete); is && r.Part == 0 && r.Value != nil {
+		if kind, is := strings.CutPrefix(r.Key, diskkey.Incomplete); is && r.Part == 0 && r.Value != nil {
 			kinds = append(kinds, indexapi.Layout(kind))
 		}
 	}

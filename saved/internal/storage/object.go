@@ -6,13 +6,11 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/vat/ref"
 )
-
-// Objects is the prefix of the entries of objects. The id of the object follows.
-const Objects = "o"
 
 // MaxRecipeBytes limits recipes.
 const MaxRecipeBytes = 1 << 20
@@ -29,7 +27,7 @@ func ObjectEntry(id string, o storeapi.Object) (database.Entry, error) {
 		return database.Entry{}, storeapi.Refuse(storeapi.LimitExceeded, "saved: the persisted state has %d bytes: at most %d are allowed", len(o.Recipe), MaxRecipeBytes)
 	}
 	value, err := ref.Marshal(&o)
-	return database.Entry{Key: Objects + id, Value: value}, err
+	return database.Entry{Key: diskkey.Objects + id, Value: value}, err
 }
 
 // ReadObject reads the value of an entry. All errors are a *DamagedError.
@@ -52,7 +50,7 @@ func IsMark(value []byte) bool {
 
 // GetObject returns the entry of an object, or nil if there is none.
 func GetObject(ctx context.Context, db database.Database, id string) (*Object, error) {
-	value, err := db.Get(ctx, Objects+id)
+	value, err := db.Get(ctx, diskkey.Objects+id)
 	if err != nil || value == nil {
 		return nil, err
 	}
