@@ -87,7 +87,14 @@ func TestLargest(t *testing.T) {
 		t.Skip("capnweb is not installed: run npm ci in web/client")
 	}
 	longtests.Slow(t)
-	server := httptest.NewServer(publishArchive(t, libraryapi.NewArchive(newArchive()), web.Limits{}))
+	host, x := nodetest.New(t).Start("host"), libraryapi.NewArchive(newArchive())
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := web.NewHandler(host, web.Options{Logger: slog.New(slog.DiscardHandler)}) // Each page is alone within Limits.TotalBytes.
+		if err := web.Publish(h, "library", x, libraryapi.RegisterSchema); err != nil {
+			t.Error(err)
+		}
+		h.ServeHTTP(w, r)
+	}))
 	defer server.Close()
 	node := exec.CommandContext(t.Context(), "node", "--experimental-websocket", "testdata/largest.mjs", server.URL, fmt.Sprint(longtests.Pick(64, 1)))
 	if out, err := node.CombinedOutput(); err != nil {

@@ -20,6 +20,7 @@ type budget struct {
 	maxMemory int64
 	memory    atomic.Int64
 	credit    atomic.Int64
+	account   *account // is charged for memory, too
 }
 
 const (
@@ -42,10 +43,19 @@ const (
 	callbackSize = 2048 // an object of the page, with its mailbox
 )
 
+// These sizes count only for Limits.TotalBytes. Within a connection, other limits bound their numbers.
+const (
+	objectSize = 1024 // a reference to an object in a result or in the page's table
+	callSize   = 4096 // a running call in either direction, with its goroutine
+	headerSize = 64   // a line in the request's header, without its text
+)
+
+// objectMemory returns the memory that the objects in v take.
+func objectMemory(v value) int { return objectSize * len(v.Refs()) }
+
 var errWork = exc.New(exc.Overloaded, "", "the page's expressions are too much work for the server: they copy far more than the page sends or gets")
 
 func (b *budget) init(l Limits) {
-	const unlimited = 1 << 50 // avoids an overflow
 	bytes, references := min(int64(l.Bytes), unlimited), min(int64(l.References), unlimited)
 	b.maxMemory = memoryFactor*bytes + spareMemory + references*resultSize
 	b.credit.Store(2*bytes + spareCredit)
@@ -70,7 +80,7 @@ func (b *budget) spend(credit int) error {
 // owe takes credit for work that is done. A debt makes spend fail until traffic has paid it.
 func (b *budget) owe(credit int) { b.credit.Add(-int64(credit)) }
 
-// tryHold reserves memory, and reports whether there is enough.
+// tryHold reserves memory within the connection's own limit, and reports whether there is enough.
 func (b *budget) tryHold(bytes int) bool {
 	for {
 		used := b.memory.Load()
@@ -84,20 +94,29 @@ func (b *budget) tryHold(bytes int) bool {
 }
 
 // free undoes hold or allocate.
-func (b *budget) free(bytes int) { b.memory.Add(-int64(bytes)) }
+func (b *budget) free(bytes int) { b.add(-bytes) }
+
+// add counts memory that can't be refused.
+func (b *budget) add(bytes int) {
+	b.memory.Add(int64(bytes))
+	b.account.add(bytes)
+}
 
 // hold reserves memory. It evicts results if that helps.
 func (s *session) hold(bytes int) error {
-	if s.budget.tryHold(bytes) {
-		return nil
+	if !s.budget.tryHold(bytes) {
+		s.mu.Lock()
+		s.evictSometimesLocked()
+		s.mu.Unlock()
+		if !s.budget.tryHold(bytes) {
+			return overloaded("Bytes", s.limits.Bytes)
+		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.evictSometimesLocked()
-	if s.budget.tryHold(bytes) {
-		return nil
+	err := s.account.reserve(bytes)
+	if err != nil {
+		s.budget.memory.Add(-int64(bytes))
 	}
-	return overloaded("Bytes", s.limits.Bytes)
+	return err
 }
 
 // allocate reserves memory, and spends the credit for filling it.
@@ -139,6 +158,14 @@ func (s *session) keep(v *value, in *scope) (owner *export, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return owner.holdLocked(), nil
+}
+
+// dropKept ends the current message's use of its copy.
+func (s *session) dropKept() {
+	if s.kept != nil {
+		s.drop(s.kept)
+		s.kept = nil
+	}
 }
 
 // newOwner returns a result that frees the memory of d, which is reserved, when its last user drops it.

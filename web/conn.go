@@ -35,6 +35,9 @@ const (
 
 const maxFrame = 16 << 10 // bytes of a message in a frame
 
+// framePool has the buffers of send, so that idle connections hold none.
+var framePool = sync.Pool{New: func() any { return new([]byte) }}
+
 // Read implements io.Reader.
 func (c *pageConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
@@ -53,6 +56,12 @@ func (c *pageConn) Write(b []byte) (int, error) {
 
 // send sends messages. text has one after the other, and ends the places where they end. Only pages that join messages understand an empty one.
 func (c *pageConn) send(text []byte, ends []int) error {
+	buffer := framePool.Get().(*[]byte)
+	c.frames = *buffer
+	defer func() {
+		*buffer, c.frames = c.frames, nil
+		framePool.Put(buffer)
+	}()
 	begin := 0
 	for _, end := range ends {
 		first := begin

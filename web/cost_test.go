@@ -223,6 +223,9 @@ func checkCost(t *testing.T, of *script) {
 	if n := s.Memory(); n != 0 {
 		t.Errorf("%d bytes are still reserved after the session", n)
 	}
+	if n := s.Held(); n != 0 {
+		t.Errorf("%d bytes still count for Limits.TotalBytes after the session", n)
+	}
 }
 
 // heap returns the statistics of live objects. The second collection empties the pools.

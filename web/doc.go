@@ -46,4 +46,4 @@ package web
 
 // To read the code, start with ServeHTTP in handler.go. It makes a session for each connection, and socket.go or batch.go passes the page's
 // messages to session.handle. From there, operation.go evaluates expressions, call.go calls objects, and export.go keeps the results for
-// the page. budget.go bounds what that costs. Calls by Go to objects of the page are in callback.go.
+// the page. budget.go bounds what that costs, and total.go what all pages cost together. Calls by Go to objects of the page are in callback.go.

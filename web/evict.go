@@ -14,20 +14,28 @@ var errEvicted = errors.New("the result was let go, because the page holds many 
 // evictLocked takes the results that the page has never awaited, but only made calls on, and removes the least recently used half,
 // or more if the page has that many references too many.
 func (s *session) evictLocked() {
-	var idle []int
-	for id, x := range s.exports {
-		if x.result != nil && x.pullID == 0 && x.state != pending && id > 0 {
-			idle = append(idle, id)
-		}
-	}
+	idle := s.unawaitedLocked()
 	slices.SortFunc(idle, func(a, b int) int {
 		return cmp.Or(cmp.Compare(s.exports[a].lastUse, s.exports[b].lastUse), cmp.Compare(a, b))
 	})
 	for _, id := range idle[:min(len(idle), max((len(idle)+1)/2, len(s.exports)-s.limits.References))] {
-		s.lastEvicted = max(s.lastEvicted, id)
-		s.dropLocked(s.exports[id])
-		delete(s.exports, id)
+		s.evictResultLocked(id, errEvicted)
 	}
+}
+
+// unawaitedLocked returns the ids of the results that can be evicted.
+func (s *session) unawaitedLocked() (ids []int) {
+	for id, x := range s.exports {
+		if x.result != nil && x.pullID == 0 && x.state != pending && id > 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func (s *session) evictResultLocked(id int, reason error) {
+	s.lastEvicted, s.whyEvicted = max(s.lastEvicted, id), reason
+	s.unexportLocked(id, s.exports[id])
 }
 
 // makeRoomLocked reports whether the page may use more bytes. It evicts results if that helps.

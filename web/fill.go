@@ -25,7 +25,9 @@ func (o *operation) fill() (value, error) {
 	case o.isCall():
 		return o.value, s.budget.spend(len(o.value.Raw()))
 	}
-	if err := o.allocate(o.value.Memory()); err != nil {
+	// Other pages must not fail a short value: its error would be no smaller, and as a callback's answer it frees memory.
+	memory := o.value.Memory()
+	if err := o.allocate(memory); err != nil && (err != s.account.total.err || memory > shortResult) {
 		return o.value, err
 	}
 	return value{In: o.value.Clone()}, nil

@@ -20,9 +20,10 @@ func (s *session) write(x *export, method string, arguments value) error {
 	}
 	switch method {
 	case "close":
-		s.mu.Lock()
-		text := append(base64.RawStdEncoding.AppendEncode([]byte(`["bytes","`), x.pipe.data), `"]`...)
-		s.mu.Unlock()
+		text, err := s.encodePipe(x.pipe)
+		if err != nil {
+			return err
+		}
 		s.finish(x, value{In: &document{Text: text}}, nil)
 		return nil
 	case "abort":
@@ -40,8 +41,28 @@ func (s *session) write(x *export, method string, arguments value) error {
 		return overloaded("Bytes", s.limits.Bytes)
 	}
 	before := len(x.pipe.data)
+	if size := grownSize(x.pipe.data, base64.RawStdEncoding.DecodedLen(len(text))); size > cap(x.pipe.data) {
+		if err := s.account.reserveLocked(size); err != nil {
+			return err
+		}
+		defer s.account.free(cap(x.pipe.data))
+		x.pipe.data = append(make([]byte, 0, size), x.pipe.data...)
+	}
 	var err error
 	x.pipe.data, err = base64.RawStdEncoding.AppendDecode(x.pipe.data, text)
 	s.bytes += len(x.pipe.data) - before
 	return err
+}
+
+// encodePipe returns the expression for the bytes that p has collected.
+func (s *session) encodePipe(p *pipe) ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	size := len(`["bytes",""]`) + base64.RawStdEncoding.EncodedLen(len(p.data))
+	if err := s.account.reserveLocked(size); err != nil {
+		return nil, err
+	}
+	defer s.account.free(size) // setLocked counts it.
+	text := append(make([]byte, 0, size), `["bytes","`...)
+	return append(base64.RawStdEncoding.AppendEncode(text, p.data), `"]`...), nil
 }

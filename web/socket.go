@@ -1,10 +1,8 @@
 package web
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"sync"
@@ -15,9 +13,10 @@ import (
 )
 
 const (
-	farewell = 5 * time.Second  // how long the page may take to read the last messages
-	pause    = 30 * time.Second // between two pings, and the longest time for an answer, if no other bytes are on their way
-	slowest  = 16 << 10         // bytes a second of the slowest line
+	farewell      = 5 * time.Second        // how long the page may take to read the last messages
+	shortFarewell = 100 * time.Millisecond // the same for a page whose memory others need
+	pause         = 30 * time.Second       // between two pings, and the longest time for an answer, if no other bytes are on their way
+	slowest       = 16 << 10               // bytes a second of the slowest line
 )
 
 var errSilent = exc.New(exc.Disconnected, "", "the page does not answer")
@@ -43,6 +42,7 @@ func serveSocket(w http.ResponseWriter, r *http.Request, s *session) error {
 		s.sendAll(conn)
 	}()
 	var reading sync.WaitGroup
+	defer s.close(nil) // drops the results of messages that arrive during the farewell
 	defer reading.Wait()
 	left := make(chan struct{})
 	reading.Go(func() {
@@ -55,6 +55,18 @@ func serveSocket(w http.ResponseWriter, r *http.Request, s *session) error {
 		s.sendBacklog(left)
 	}
 	s.close(context.Cause(s.ctx))
+	defer context.AfterFunc(s.account.expelled, func() { // Its buffers can't wait for the farewell.
+		if s.outbox.isLarge() {
+			_ = conn.Close()
+		}
+		select {
+		case <-written:
+		case <-time.After(shortFarewell):
+		}
+		if s.account.isCharged() {
+			_ = conn.Close()
+		}
+	})()
 	select {
 	case <-written:
 	case <-time.After(farewell):
@@ -69,27 +81,22 @@ func serveSocket(w http.ResponseWriter, r *http.Request, s *session) error {
 
 // receiveAll handles the messages of the page, until the connection or the session ends.
 func (s *session) receiveAll(c *websocket.Conn) error {
-	var memory bytes.Buffer // of a message
-	var limited io.LimitedReader
+	var buffer []byte
 	for {
 		_, message, err := c.Reader(context.Background())
 		if err != nil {
 			return err
 		}
-		memory.Reset()
-		limited.R, limited.N = message, int64(s.limits.MessageBytes)+1
-		if _, err := memory.ReadFrom(&limited); err != nil {
+		text, err := s.readMessage(message, buffer)
+		switch err {
+		case nil:
+			err = s.handle(text)
+		case s.account.total.err:
+			err = s.refuseMessage(text)
+		}
+		buffer = s.freeMessage(text)
+		if err != nil {
 			return err
-		}
-		if memory.Len() > s.limits.MessageBytes {
-			return fmt.Errorf("a message is too long: Limits.MessageBytes allows %d", s.limits.MessageBytes)
-		}
-		if err := s.handle(memory.Bytes()); err != nil {
-			return err
-		}
-		if memory.Cap() > maxSpare {
-			memory = bytes.Buffer{}
-			s.message.Forget()
 		}
 	}
 }

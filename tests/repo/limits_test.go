@@ -94,7 +94,8 @@ func settableTable(t *testing.T, all []source, dir, setting string, defaults ref
 		fields++
 		name, m := f.Names[0].Name, declaredLimit.FindStringSubmatch(f.Comment.Text())
 		value := written(defaults.FieldByName(name))
-		if m == nil || !strings.HasSuffix(m[2], ". "+value) {
+		isDerived := defaults.FieldByName(name).IsZero() // from other limits
+		if m == nil || !isDerived && !strings.HasSuffix(m[2], ". "+value) {
 			t.Errorf("%s: the comment of %s has to be: WHAT; beyond: WHAT HAPPENS. %s", path, name, value)
 			return true
 		}
