@@ -11,6 +11,9 @@ import (
 // awaitBacklog gives s, which is leaving, time to take its backlog. It reports whether the time is up, and returns false if the
 // deliveries have ended before.
 func (t *Topic[T]) awaitBacklog(s *subscriber, delivery context.Context) (isUp bool) {
+	if s.skips {
+		return t.awaitLatest(s, delivery)
+	}
 	var before topicProgress
 	if s.mayFinish() {
 		before = t.progress(s)

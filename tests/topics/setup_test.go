@@ -29,6 +29,7 @@ type scene struct {
 	sim      *nodetest.Simulation
 	host     *vatwork.Node
 	isOneWay bool
+	isLatest bool
 	place    string
 	from     vatwork.Finder // the subscribers' node or client, or the node that serves their pages
 }
@@ -54,7 +55,7 @@ func runScenes(t *testing.T, ways, places []string, scenario func(s *scene)) {
 					longtests.Half(t, i, k)
 				}
 				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-					s := &scene{T: t, sim: sim, isOneWay: way != "Subscribe", place: place}
+					s := &scene{T: t, sim: sim, isOneWay: way == "SubscribeOneWay", isLatest: way == "SubscribeLatest", place: place}
 					s.host = sim.Start("host", func(cfg *vatwork.Config) { cfg.Grace = grace })
 					switch s.from = s.host; place {
 					case "member", "far page":
@@ -80,6 +81,9 @@ func (s *scene) must(err error) {
 
 // serve subscribes deliver to a topic in the scene's way.
 func (s *scene) serve(ctx context.Context, topic *vat.Topic[uint32], deliver func(context.Context, uint32) error) error {
+	if s.isLatest {
+		return topic.SubscribeLatest(ctx, deliver)
+	}
 	if s.isOneWay {
 		return topic.SubscribeOneWay(ctx, deliver)
 	}
