@@ -78,14 +78,19 @@ func (x *library) control(what string) any {
 	return "ok"
 }
 
-// TestPage calls a node with the npm package capnweb. testdata/page.mjs has the tests.
-func TestPage(t *testing.T) {
+func needCapnweb(t *testing.T) {
+	t.Helper()
 	if _, err := exec.LookPath("node"); err != nil {
 		t.Skip("node is not installed")
 	}
 	if _, err := os.Stat("client/node_modules/capnweb"); err != nil {
 		t.Skip("capnweb is not installed: run npm ci in web/client")
 	}
+}
+
+// TestPage calls a node with the npm package capnweb. testdata/page.mjs has the tests.
+func TestPage(t *testing.T) {
+	needCapnweb(t)
 	run := func(t *testing.T, server *httptest.Server, names ...string) {
 		t.Parallel()
 		args := append([]string{"--experimental-websocket", "testdata/page.mjs", server.URL}, names...)

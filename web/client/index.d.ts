@@ -30,3 +30,20 @@ export const connect: {
  * path runs now, and again for each new connection.
  */
 export function live<Parent, Result>(parent: Parent, path: (parent: Parent) => Result): Awaited<Result>
+
+/**
+ * Runs f, and runs it again while it fails as "disconnected", as in `retry(() => poll.watch(show))`.
+ *
+ * The call may have run, so use retry only for subscriptions and idempotent calls. After a disconnect, it also repeats a call that was refused as
+ * "overloaded" before it ran. Any other error ends it, and so does a disposed reference. It backs off between attempts, and gives up after ten
+ * in a row that failed within five seconds.
+ */
+export function retry<Result>(f: () => Result): Promise<Awaited<Result>>
+
+/**
+ * Is like retry, but the call takes effect at most once, as in `retryWithKey(poll, poll => poll.vote(1))`. ref must lead to a durable object.
+ *
+ * Only calls on the argument of f have the idempotency key, so don't use ref itself in f. f may call each method once, with the same arguments
+ * in every attempt. retryWithKey gives up after five minutes, including time that the device has slept. The call may then have taken effect.
+ */
+export function retryWithKey<Ref, Result>(ref: Ref, f: (ref: Ref) => Result): Promise<Awaited<Result>>

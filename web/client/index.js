@@ -1,6 +1,8 @@
 import { Link } from "./link.js"
 import { reference, sourceOf } from "./reference.js"
 
+export { retry, retryWithKey } from "./retry.js"
+
 export function connect(url, options = {}) {
   if (!globalThis.WebSocket) {
     throw new Error("vatwork needs a WebSocket: use Node.js 22 or later, or set globalThis.WebSocket to that of the package ws")

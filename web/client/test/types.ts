@@ -1,6 +1,6 @@
 // This file is compiled, and never runs. Below each @ts-expect-error is a mistake that the compiler has to find.
 import { type RpcStub, RpcTarget, newWebSocketRpcSession } from "capnweb"
-import { connect, live } from "vatwork"
+import { connect, live, retry, retryWithKey } from "vatwork"
 import type { Lamp, Mall, Shape, ShapeInit, Shop, Size } from "../../../internal/testutil/all/all.vat.d.ts"
 
 const shop = newWebSocketRpcSession<Shop>("wss://example.com/objects/shop")
@@ -90,3 +90,11 @@ const kept: RpcStub<Shop> = open
 await open.close()
 // @ts-expect-error
 connect<Mall>("/objects/mall", { timeout: "long" })
+
+// Retries keep the types of the reference and the result.
+const retried: Shape = await retry(() => open.draw({}))
+const once: Uint8Array = (await retryWithKey(open, open => open.read(5))).data
+// @ts-expect-error
+await retryWithKey(open, open => open.close())
+// @ts-expect-error
+const text: string = await retryWithKey(open, open => open.draw({}))

@@ -1,0 +1,68 @@
+// These tests need no node. web/testdata/retry.mjs has those that do.
+import assert from "node:assert/strict"
+import { test } from "node:test"
+import { connect, retry, retryWithKey } from "../index.js"
+import { failure } from "../reference.js"
+import { Server, Store } from "./server.js"
+
+const lost = failure("disconnected", "lost")
+const full = Object.assign(failure("overloaded", "full"), { errorCode: "not run" })
+const busy = failure("overloaded", "busy")
+
+/** Runs f in virtual time, and returns its result or error, and how long it took. */
+async function simulate(t, f) {
+  t.mock.timers.enable({ apis: ["setTimeout", "Date"] })
+  t.mock.method(performance, "now", () => 0)
+  let outcome
+  f().then(result => { outcome = { result } }, error => { outcome = { error } })
+  for (;;) {
+    await new Promise(setImmediate)
+    if (outcome) {
+      return { ...outcome, time: Date.now() }
+    }
+    assert.ok(Date.now() < 600_000, "it never ends")
+    t.mock.timers.tick(100)
+  }
+}
+
+for (const [name, errors, attempts, message, errorCode] of [
+  ["repeats after a disconnect", [lost, lost], 3],
+  ["returns another error", [lost, new Error("no")], 2, "no"],
+  ["lets a server shed the first attempt", [full], 1, "full", "not run"],
+  ["waits for room after a disconnect", [lost, full, full], 4],
+  ["doesn't repeat an overloaded call that has run", [lost, busy], 2, "busy"],
+  ["gives up, and doesn't claim that nothing has run", [lost, ...Array(20).fill(full)], 10, "full"],
+]) {
+  test("retry " + name, async t => {
+    let n = 0
+    const { error, time } = await simulate(t, () => retry(() => n++ < errors.length && Promise.reject(errors[n - 1])))
+    assert.deepEqual([n, error?.message, error?.errorCode], [attempts, message, errorCode])
+    assert.ok(attempts < 10 || time > 10_000 && time < 23_000, `the pauses took ${time} ms`)
+  })
+}
+
+test("retry renews a subscription any number of times", async t => {
+  let n = 0
+  const { result } = await simulate(t, () => retry(() => ++n === 30 || new Promise((_, reject) => setTimeout(reject, 6000, lost))))
+  assert.equal(result, true)
+})
+
+test("retryWithKey gives up on a call that hangs", async t => {
+  const { error, time } = await simulate(t, () => retryWithKey({}, () => new Promise(() => {})))
+  assert.deepEqual([error.code, time], ["failed", 300_000])
+})
+
+test("retry waits for room among the calls that wait for a connection", async t => {
+  const server = await new Server(new Store()).start()
+  let store
+  t.after(() => { store[Symbol.dispose](); return server.stop() })
+  let n = 0
+  const text = await retry(() => {
+    if (n++ === 0) {
+      throw lost
+    }
+    store ??= connect(server.url, { limit: 0 })
+    return store.read("a")
+  })
+  assert.ok(text === "text of a" && n > 2)
+})
