@@ -20,6 +20,7 @@ const (
 // be mistaken for it.
 type Origin struct {
 	Forwarders Forwarders `json:",omitempty"`
+	Grant      string     `json:",omitempty"` // a digest of the result of saved.GrantName, or "" if the method hasn't asked
 }
 
 const (
@@ -29,7 +30,7 @@ const (
 
 // AddTo returns an outcome from KeyedCall.Outcome with o in it. An empty Origin adds nothing.
 func (o Origin) AddTo(outcome []byte) []byte {
-	if len(o.Forwarders) == 0 {
+	if len(o.Forwarders) == 0 && o.Grant == "" {
 		return outcome
 	}
 	text, _ := json.Marshal(o) // Encoding strings can't fail.

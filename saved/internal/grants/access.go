@@ -167,7 +167,8 @@ func (t *Table) Open(ctx context.Context, token storeapi.GrantToken, holder tran
 		a.release()
 		return capnp.Client{}, err
 	}
-	g := &capability.Grant{Context: a, CheckGate: t.checkGate, Unused: a.release}
+	root := a.chain[len(a.chain)-1]
+	g := &capability.Grant{Context: a, Object: token.ObjectID(), Name: string(root.Name), CheckGate: t.checkGate, Unused: a.release}
 	config := references.GrantRelayConfig(t.Vat, a.terms(),
 		func(ctx context.Context, terms storeapi.Terms) (string, error) {
 			return t.derive(ctx, token, holder, terms)
