@@ -276,10 +276,10 @@ const Scheme = "vatwork:"
 func Restore[C ref.Kind](ctx context.Context, at vatwork.Finder, uri string) (C, error) {
 	if storeapi.IsGrantLink(uri) {
 		c, err := references.RestoreGrant(withoutKey(ctx), at, uri)
-		return vat.FromClient[C](at.Vat(), c), err
+		return vat.FromClient[C](at.Vat(), c), references.ExplainRestore(at, uri, err)
 	}
 	c, err := references.Restore(withoutKey(ctx), at.Directory, references.HostOf(at), uri)
-	return vat.FromClient[C](at.Vat(), c), err
+	return vat.FromClient[C](at.Vat(), c), references.ExplainRestore(at, uri, err)
 }
 
 // RestoreBy is like [Restore], for a program that has no vat in the cluster and calls through a trusted vat, as vatnode

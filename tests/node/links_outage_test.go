@@ -54,6 +54,39 @@ func TestOfflineGuestLearnsOfRevocation(t *testing.T) {
 	})
 }
 
+// TestRestoreByRevokedGuest expects the same final errors from Restore as from Live. Only the guest's own ticket ends its client.
+func TestRestoreByRevokedGuest(t *testing.T) {
+	simulateLinks(t, func(t *testing.T, sim *nodetest.Simulation, open openIssuer) {
+		newArchive(t, sim, "a")
+		issuer := open(sim.Node("a"))
+		issue := func(key string) string {
+			link, err := issuer.SaveKey(t.Context(), "file", key)
+			noError(t, err)
+			return link
+		}
+		own, valid, revoked := issue("own"), issue("valid"), issue("revoked")
+		dialed, client, err := saved.Dial[api.Receiver](t.Context(), own)
+		noError(t, err)
+		defer client.Close()
+		dialed.Release()
+		restore := func(link string) error {
+			_, err := saved.Restore[api.Receiver](t.Context(), client, link)
+			return err
+		}
+		for _, link := range []string{revoked, own} {
+			noError(t, restore(valid))
+			noError(t, issuer.Revoke(t.Context(), link))
+			time.Sleep(3 * time.Second)
+			if err := restore(link); !errors.Is(err, saved.Gone) {
+				t.Errorf("a revoked link returns %v, want Gone", err)
+			}
+		}
+		if err := restore(valid); errors.Is(err, saved.Gone) || !strings.Contains(fmt.Sprint(err), "pass this link to Dial") {
+			t.Errorf("a valid link on the revoked guest's client returns %v, want advice, and not Gone", err)
+		}
+	})
+}
+
 // TestDialInOutage shows that Dial names the object as the cause, and not the network.
 func TestDialInOutage(t *testing.T) {
 	inArchive(t, func(x *archive) {
@@ -109,6 +142,20 @@ func TestPageInOutage(t *testing.T) {
 		noError(t, x.app.Close())
 		x.app = sim.Start("first")
 		want("before any host has started", valid, http.StatusServiceUnavailable)
+	})
+}
+
+// TestPageBeforeHosts tells a page to try again if the web server has started before the nodes that serve its object.
+func TestPageBeforeHosts(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		node := sim.Start("first")
+		pages := web.NewHandler(node, web.Options{})
+		noError(t, web.PublishFor(pages, "file", func(r *http.Request) (api.Receiver, error) {
+			return saved.Lookup[api.Receiver](r.Context(), node, "file", "plan")
+		}, api.RegisterSchema))
+		if got := statusOfVisit(pages, ""); got != http.StatusServiceUnavailable {
+			t.Errorf("the status is %d, want 503", got)
+		}
 	})
 }
 

@@ -38,10 +38,13 @@ func Restore(ctx context.Context, directory func() names.Directory, host HostFun
 
 // findStore looks up the name of a store or front. The caller must release the result.
 func findStore(ctx context.Context, directory func() names.Directory, name string) (store capnp.Client, err error) {
-	err = retry(ctx, func(ctx context.Context) (err error) {
+	_ = retry(ctx, func(ctx context.Context) error {
 		d := directory()
 		defer d.Release()
 		store, err = names.Lookup[capnp.Client](ctx, d, name)
+		if goneIn(err) != nil { // No node will admit this guest again.
+			return nil
+		}
 		return err
 	})
 	if err != nil {
