@@ -47,7 +47,7 @@ var errUnwritten = exception.Disconnected("the method that has made the grant ha
 func (t *Table) read(ctx context.Context, token storeapi.GrantToken) (*access, error) {
 	for {
 		a, isUnwritten := t.list(token)
-		key, chain, err := t.readChain(ctx, token)
+		key, chain, err := a.readChain(ctx)
 		if errors.Is(err, references.Gone) && isUnwritten {
 			err = errUnwritten
 		} else if lost := t.lease.Confirm(ctx); lost != nil { // Another node may have changed the rows.

@@ -82,15 +82,16 @@ func (t *Table) readRow(ctx context.Context, object string, id storeapi.GrantRow
 	return decode(id, value, err), nil
 }
 
-// readChain returns the key of a token's object, and the token's row followed by its origins. If the token isn't valid, the error is
+// readChain returns the key of the access's object, and its token's row followed by its origins. If the token isn't valid, the error is
 // references.ErrNone.
-func (t *Table) readChain(ctx context.Context, token storeapi.GrantToken) (key string, chain []*row, _ error) {
-	o, err := t.readObject(ctx, token.Kind, token.ObjectID())
+func (a *access) readChain(ctx context.Context) (key string, chain []*row, _ error) {
+	t, token := a.table, a.token
+	key, err := a.readKey(ctx)
 	if err != nil {
 		return "", nil, err
 	}
-	for id := token.Row; o != nil && len(chain) <= maxChain; {
-		r, err := t.readRow(ctx, o.ID, id)
+	for id := token.Row; len(chain) <= maxChain; {
+		r, err := t.readRow(ctx, token.ObjectID(), id)
 		switch {
 		case err != nil:
 			return "", nil, err
@@ -100,7 +101,7 @@ func (t *Table) readChain(ctx context.Context, token storeapi.GrantToken) (key s
 			return "", nil, references.ErrNone
 		}
 		if chain = append(chain, r); r.isRoot() {
-			return o.Key, chain, nil
+			return key, chain, nil
 		}
 		id = r.origin()
 	}

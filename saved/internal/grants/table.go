@@ -48,6 +48,7 @@ func (c *Config) NewTable(l *lease.Lease, writes *commit.SlotQueue) *Table {
 type object struct {
 	families map[storeapi.GrantRow]*family // by root
 	changes  []*Change                     // that haven't ended
+	keyRead  *keyRead                      // running or successful; nil if there is none since the last removal
 }
 
 // A family is in its object while it has accesses.
