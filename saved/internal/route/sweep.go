@@ -1,0 +1,54 @@
+package route
+
+import (
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+)
+
+// idle is how long a slot keeps a reference that At has returned. This way, programs that call At for each call reuse the reference.
+const idle = 30 * time.Second
+
+// sweepEvery bounds these references for a program that calls many keys: a slot keeps only those that were used while
+// about this many new ones came.
+const sweepEvery = 32
+
+// sweep forgets references that nobody uses. It returns false, and ends the session, if none is left.
+func (s *slot) sweep() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sweepLocked(); len(s.references) > 0 {
+		return true
+	}
+	s.session, s.isRunning = storeapi.Slot{}, false
+	return false
+}
+
+func (s *slot) sweepLocked() {
+	s.added = 0
+	for t, x := range s.references {
+		if !x.isUsed {
+			x.unkeep()
+		}
+		x.isUsed = false
+		s.forgetIfUnused(t, x)
+	}
+}
+
+// unkeep lets the reference end with its last holder. The caller holds the slot's mutex.
+func (x *reference) unkeep() {
+	x.kept.Release()
+	x.kept = capnp.Client{}
+}
+
+// forgetIfUnused removes a reference that nobody holds, and reports whether it has. The caller holds mu.
+func (s *slot) forgetIfUnused(t target, x *reference) bool {
+	if !x.relay.IsUnused() {
+		return false
+	}
+	delete(s.references, t)
+	s.disconnect(x)
+	return true
+}
