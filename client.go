@@ -23,6 +23,7 @@ import (
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/node/guests"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	nodetelemetry "github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/osutil"
@@ -91,8 +92,11 @@ type Client struct {
 	grace time.Duration
 	close func() error // shutDown, once
 
+	hasTicket bool
+
 	mu        sync.Mutex // guards the fields below
 	asked     int        // index of the node that the client asks for names
+	failover  guests.Failover
 	directory names.Directory
 	control   control.Control // of the node, if the client uses its socket; otherwise null
 	lost      <-chan error    // gets a value, or is closed, when the node of directory stops or is lost
@@ -126,7 +130,7 @@ func (n nodeAddress) String() string { return fmt.Sprintf("node %s at %s", n.id.
 // Config.RefuseIntroduced, through the node that handled the lookup. With ClientConfig.Data, all calls go through the
 // local node.
 func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
-	c := &Client{grace: cmp.Or(cfg.Grace, defaultGrace)}
+	c := &Client{grace: cmp.Or(cfg.Grace, defaultGrace), hasTicket: len(cfg.Ticket) > 0}
 	c.close = syncutil.OnceValue(c.shutDown)
 	cfg.Logger = cmp.Or(cfg.Logger, machine.DefaultLogger())
 	if c.nodes, err = cfg.nodes(); err != nil {
@@ -307,7 +311,7 @@ func (c *Client) askLocked(i int) error {
 	return err
 }
 
-// Directory returns a node's service registry. If that node stops or is lost, Directory fails over to the next one. The
+// Directory returns a node's service registry. If that node stops or is lost, Directory fails over to another one. The
 // caller must release the result, which is null after Close.
 func (c *Client) Directory() names.Directory {
 	c.mu.Lock()
@@ -317,10 +321,17 @@ func (c *Client) Directory() names.Directory {
 	}
 	select {
 	case <-c.lost:
-		_ = c.askLocked((c.asked + 1) % len(c.nodes)) // Calls on the directory return the error.
+		_ = c.askLocked(c.failover.Next(c.asked, len(c.nodes), c.isGuestAt)) // Calls on the directory return the error.
 	default:
 	}
 	return c.directory.AddRef()
+}
+
+// isGuestAt reports whether the client has a connection to one of its nodes on which it shows its ticket, or is making one. A client
+// without a ticket may only have been introduced to that node, and would then find no names there.
+func (c *Client) isGuestAt(i int) bool {
+	n, isRemote := c.nodes[i].(nodeAddress)
+	return c.hasTicket && isRemote && parts.Of(c.vat).IsConnectedAt(string(n.id), n.address)
 }
 
 // Vat returns the client's vat, which the client owns. A node admits the client if its Config.Allow file lists the

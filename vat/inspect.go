@@ -8,6 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/peers"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // A Session describes a vat's session with a peer.
@@ -42,6 +43,12 @@ func (v *Vat) Sessions() (all []Session) {
 		}
 	})
 	return all
+}
+
+// isConnectedAt implements parts.Parts.IsConnectedAt.
+func (v *Vat) isConnectedAt(peer, address string) (is bool) {
+	v.local.Loop.Run(func() { is = v.core.IsConnectedAt(rpc.VatID(peer), address) })
+	return is
 }
 
 // Entries returns the actors of the session with peer, as Tree does, but at most max of them. The ones with the most

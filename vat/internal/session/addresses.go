@@ -1,6 +1,10 @@
 package session
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
 
 const maxAddresses = 16 // how many addresses of a peer a session remembers
 
@@ -16,6 +20,12 @@ type addressBook struct {
 func (s *Session) Addresses() []string { return append(slices.Clip(s.addresses), s.near...) }
 
 func (s *Session) hasAddress() bool { return len(s.addresses)+len(s.near) > 0 }
+
+// IsConnectedAt reports whether the vat has an open session with peer, or is dialing it at the given address.
+func (v *Core) IsConnectedAt(peer rpc.VatID, address string) bool {
+	s := v.sessions[peer]
+	return s != nil && (s.IsOpen() || slices.Contains(s.Addresses(), address))
+}
 
 // AddAddresses adds addresses at which the peer may be reached.
 func (s *Session) AddAddresses(addresses []string) {
