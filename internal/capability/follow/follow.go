@@ -58,12 +58,14 @@ func Begun(ctx context.Context, object capnp.Client, patience time.Duration) (wa
 // awaitStall returns when an object has begun no call for the time of patience, or ctx ends.
 func awaitStall(ctx context.Context, object capnp.Client, patience time.Duration) {
 	for last, isFirst := uint32(0), true; ctx.Err() == nil; isFirst = false {
-		period, cancel := context.WithTimeout(ctx, patience)
+		period, cancel := context.WithCancel(ctx) // Near a deadline, the vat would make another call to ask why this one is late.
+		timer := time.AfterFunc(patience, cancel)
 		now, err := countBegun(period, object)
 		isStuck := !isFirst && now == last
 		if !isStuck {
 			<-period.Done()
 		}
+		timer.Stop()
 		if cancel(); isStuck || err != nil {
 			return
 		}
