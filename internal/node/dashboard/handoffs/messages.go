@@ -32,12 +32,14 @@ type ownRecord struct {
 	isPartial bool      // it began while the log got only RareMessages
 }
 
-// owner is for limit: a peer has the slow and failed handoffs apart, so that they are kept longer.
-func (r *ownRecord) owner() string {
-	if r.Err != "" || !r.Ended.IsZero() && r.Ended.Sub(r.Began) >= Slow {
-		return r.peer + " in trouble"
-	}
-	return r.peer
+// A recordOwner groups records for limit. A peer's slow and failed handoffs form their own group, so that they are kept longer.
+type recordOwner struct {
+	peer        string
+	isInTrouble bool
+}
+
+func (r *ownRecord) owner() recordOwner {
+	return recordOwner{r.peer, r.Err != "" || !r.Ended.IsZero() && r.Ended.Sub(r.Began) >= Slow}
 }
 
 // Add records a message of this vat, if it belongs to a handoff or may lead to one. Each kind of message has a function below, which finds
