@@ -30,8 +30,9 @@ func (ps *Peers) CloseAll() error {
 // ProbeIdle closes the sessions without calls whose peers don't answer within Limits.Probe. It does not wait for that.
 func (ps *Peers) ProbeIdle() {
 	ps.loop.Do(turns.Func(func() {
+		work := ps.cfg.Core.ReceivedWork()
 		for _, s := range ps.cfg.Core.Sessions() {
-			if p := ps.find(s.Peer()); p != nil && !s.HasCalls() {
+			if p := ps.find(s.Peer()); p != nil && !work.HasCalls(s) {
 				p.suspect("this vat is shutting down")
 			}
 		}

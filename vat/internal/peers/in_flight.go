@@ -77,12 +77,13 @@ func (ps *Peers) groupCalls() (groups []*callGroup) {
 			}
 		}
 	}
+	work := ps.cfg.Core.ReceivedWork()
 	for _, s := range ps.cfg.Core.Sessions() {
-		_, received := s.InFlight()
+		_, received := work.InFlight(s)
 		add(received, " from "+ps.NameOf(s.Peer()))
 	}
 	for _, s := range ps.cfg.Core.Sessions() {
-		sent, _ := s.InFlight()
+		sent, _ := work.InFlight(s)
 		// The engine counts the messages of its batches. An empty batch only asks whether the peer takes them.
 		sent = slices.DeleteFunc(sent, func(c session.OpenCall) bool { return c.Method.Interface == vatnet.Batch_TypeID })
 		add(sent, " to "+ps.NameOf(s.Peer()))

@@ -14,7 +14,8 @@ import (
 // includesBusy is true and accepted work waits for their very sender.
 func (v *Core) mayCallBack(from *Session, object graph.Destination, includesBusy bool) bool {
 	isLegacy := from != nil && !from.has(DrainTokens)
-	if !v.hasQuestion(func(q *question) bool { return (isLegacy || !q.s.has(DrainTokens)) && q.isAccepted() }) {
+	awaitsLegacy := func(q *question) bool { return !q.s.has(DrainTokens) && q.isAccepted() }
+	if isLegacy && !v.hasQuestion((*question).isAccepted) || !isLegacy && !v.hasTokenlessQuestion(awaitsLegacy) {
 		return false
 	}
 	if includesBusy && from != nil && from.hasQuestion((*question).isAccepted) {

@@ -3,7 +3,6 @@ package session
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -80,8 +79,22 @@ func (s *Session) SetCaller(c *rpc.CallContext) bool {
 
 // Sessions returns the sessions that have not ended, in the order of their peers.
 func (v *Core) Sessions() []*Session {
-	return slices.SortedFunc(maps.Values(v.sessions), func(a, b *Session) int { return cmp.Compare(a.peer, b.peer) })
+	return v.SessionsWhere(func(*Session) bool { return true })
 }
+
+// SessionsWhere is like Sessions, but returns only those for which is returns true.
+func (v *Core) SessionsWhere(is func(*Session) bool) (all []*Session) {
+	for _, s := range v.sessions {
+		if is(s) {
+			all = append(all, s)
+		}
+	}
+	slices.SortFunc(all, func(a, b *Session) int { return cmp.Compare(a.peer, b.peer) })
+	return all
+}
+
+// SessionCount returns the number of Sessions.
+func (v *Core) SessionCount() int { return len(v.sessions) }
 
 // Calls returns how many calls the session has sent and received so far.
 func (s *Session) Calls() (sent, received uint64) { return s.callsSent, s.callsReceived }

@@ -37,7 +37,7 @@ func TestCallBehindAcceptIsInFlight(t *testing.T) {
 	contact := &rpc.Contact{Host: "host", Completion: rpc.Completion{Nonce: rpc.Nonce{2}}}
 	call := b.call()
 	b.s.receiveCap(rpc.Descriptor{Kind: rpc.ThirdPartyHosted, ID: 2, Contact: contact}).Put(call)
-	if sent, _ := host.InFlight(); !b.v.Workload().HasCalls || len(sent) != 1 || sent[0].Method != call.Method {
+	if sent, _ := b.v.ReceivedWork().InFlight(host); !b.v.Workload().HasCalls || len(sent) != 1 || sent[0].Method != call.Method {
 		t.Errorf("HasCalls() = %v with %v in flight, want the call", b.v.Workload().HasCalls, sent)
 	}
 	if call.Results.Forget(); b.v.Workload().HasCalls {

@@ -36,6 +36,9 @@ func (r *run) startTasks(tasks ...func()) <-chan struct{} {
 // its object, and a peer that hangs.
 const probeAfter = time.Second
 
+// sessionPause is the least pause between surveys, for each session. A survey visits them all, and blocks the vat meanwhile.
+const sessionPause = 20 * time.Microsecond
+
 // await surveys the vat until tasks, which may be nil, is closed and isDone returns true, or until the vat has closed. It
 // reports false if ctx is done first. The pause between surveys is a twentieth of the time so far.
 func (r *run) await(ctx context.Context, tasks <-chan struct{}, isDone func(survey) bool) bool {
@@ -63,11 +66,15 @@ func (r *run) await(ctx context.Context, tasks <-chan struct{}, isDone func(surv
 			r.cfg.Driver.Stop()
 			r.cfg.ProbeIdle()
 		}
+		pause, emptied := max(waited/20, time.Millisecond), r.emptied
+		if least := time.Duration(now.sessions) * sessionPause; least > time.Millisecond {
+			pause, emptied = max(pause, least), nil
+		}
 		select {
 		case <-tasks:
 			tasks = nil
-		case <-r.emptied:
-		case <-time.After(min(max(waited/20, time.Millisecond), probeAfter)):
+		case <-emptied:
+		case <-time.After(min(pause, probeAfter)):
 		case <-ctx.Done():
 		case <-r.cfg.Closed.Done():
 		}

@@ -44,8 +44,9 @@ func (q *Sequence) leftInMailboxes(admitted uint64) (texts []string) {
 	var calls, messages, callbacks, sent int
 	isCounted := map[*session.Session]bool{}
 	q.loop.Run(func() { // Open batches close before this turn.
+		work := q.core.ReceivedWork()
 		for _, peer := range q.core.Sessions() {
-			isCounted[peer] = peer.HasCalls()
+			isCounted[peer] = work.HasCalls(peer)
 		}
 		for _, w := range q.unacknowledged() {
 			if box := w.ArrivedAt(); box == nil || !slices.Contains(boxes, box) {

@@ -25,6 +25,7 @@ type survey struct {
 	isSettled bool            // Nor is anything in the peers that are stopping, too.
 	callbacks []engine.Handle // timers, monitors and reminders that are running, and haven't been canceled
 	progress  uint64          // changes when work makes a call
+	sessions  int             // see sessionPause
 	lost      int             // one-way messages that the stop was waiting for when their sessions ended
 
 	awaitsOnlyPages bool // All work has ended, except for the calls that cancelPageSubscriptions would end.
@@ -69,6 +70,7 @@ func (r *run) survey() (now survey) {
 			isActive = isActive || !held.Hostless[w.Results]
 		}
 		now.Workload, now.progress, now.lost = r.core.Workload(), d.AdmittedWork.Load(), r.losses.messages
+		now.sessions = r.core.SessionCount()
 
 		// Tell the policy what may still be waiting for calls.
 		now.hasWork = !isFinishing || n[stop.Work] > 0 || now.HasAccepted || now.progress != admittedWork

@@ -1,0 +1,103 @@
+package session
+
+import (
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+)
+
+// ReceivedWork counts each peer's calls that a stop waits for. It is valid for one turn.
+type ReceivedWork map[*Session]workCount
+
+// A workCount is the part of ReceivedWork for one peer.
+type workCount struct {
+	all, incidental int
+	announced       int // The peer has forwarded these, and only their callers' sessions still have an answer.
+}
+
+// ReceivedWork counts for all peers at once, because a call that is charged to one session may appear only in another's tables.
+// A call counts unless some table shows that the stop needn't wait for it.
+func (v *Core) ReceivedWork() ReceivedWork {
+	c := workCounter{counts: ReceivedWork{}, callbacks: map[*Session][]graph.Destination{}, isSeen: map[*Response]bool{}}
+	total := 0
+	for _, s := range v.sessions {
+		open := s.calls - s.watches
+		if open == 0 {
+			continue
+		}
+		total += open
+		c.counts[s] = workCount{all: open}
+		if objects := s.abortedCallbacks(); objects != nil {
+			c.callbacks[s] = objects
+		}
+		s.answers.each(func(_ uint32, a *answer) {
+			if r := a.chargedResponse(); c.isNew(r) && r.charge.session == s {
+				c.countAnswer(a, r)
+			}
+		})
+	}
+	for _, caller := range v.sessions {
+		if len(c.isSeen) == total {
+			break
+		}
+		if caller.announced > 0 {
+			caller.answers.each(func(_ uint32, a *answer) {
+				if r := a.chargedResponse(); c.isNew(r) {
+					c.countAnswer(a, r)
+				}
+			})
+		}
+		caller.questions.each(func(_ uint32, q *question) { // A call that a peer has reflected may have no answer any more.
+			if r := q.response; c.isNew(r) && r.IsLongLived() {
+				c.exclude(r)
+			}
+		})
+	}
+	return c.counts
+}
+
+// chargedResponse returns the response that has the charge for the call of a. It may be nil.
+func (a *answer) chargedResponse() *Response {
+	d, r := &a.s.vat.Drain, a.response
+	if inner := r.innermost(); inner != r && d.Phase() != stop.Serving && d.local.IsExcused(r) {
+		return inner
+	}
+	return r
+}
+
+// A workCounter is the state of Core.ReceivedWork.
+type workCounter struct {
+	counts    ReceivedWork
+	callbacks map[*Session][]graph.Destination // see abortedCallbacks
+	isSeen    map[*Response]bool
+}
+
+// isNew reports whether r, which may be nil, is among the counted calls and has yet to be classified.
+func (c *workCounter) isNew(r *Response) bool {
+	if r == nil || r.charge == nil || r.charge.isWatch || c.isSeen[r] {
+		return false
+	}
+	_, isCounted := c.counts[r.charge.session] // Otherwise its session has ended.
+	return isCounted
+}
+
+func (c *workCounter) countAnswer(a *answer, r *Response) {
+	s := r.charge.session
+	if !a.isWork(c.callbacks[s]) {
+		c.exclude(r)
+		return
+	}
+	n := c.counts[s]
+	if r.charge.isIncidental {
+		n.incidental++
+	}
+	if a.s != s {
+		n.announced++
+	}
+	c.counts[s], c.isSeen[r] = n, true
+}
+
+func (c *workCounter) exclude(r *Response) {
+	n := c.counts[r.charge.session]
+	n.all--
+	c.counts[r.charge.session], c.isSeen[r] = n, true
+}
