@@ -162,9 +162,12 @@ func TestRevokeEndsPipelinedCall(t *testing.T) {
 				if synctest.Wait(); len(b.carol.ended) > 0 {
 					b.Fatal("the call was canceled although its results are in use")
 				}
-				if err := revoke(); err != nil || len(b.carol.ended) == 0 {
-					b.Errorf("AwaitCanceled() = %v, and %d calls were canceled, want 1", err, len(b.carol.ended))
+				// The context has to be done by now, but the method's goroutine need not have run since.
+				err := revoke()
+				if canceled := b.carol.waiting.Err(); err != nil || canceled == nil {
+					b.Errorf("AwaitCanceled() = %v, and the method's context has the error %v, want nil and a cancellation", err, canceled)
 				}
+				<-b.carol.ended
 			})
 		})
 	}

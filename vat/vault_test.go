@@ -30,6 +30,7 @@ type vault struct {
 	numbers []uint32
 	opened  int
 	visitor vaultapi.Visitor
+	waiting context.Context // of the latest Wait
 }
 
 func (x *vault) Open(context.Context) error {
@@ -94,6 +95,9 @@ func (x *vault) OpenOther(ctx context.Context, other vaultapi.Window) error {
 }
 
 func (x *vault) Wait(ctx context.Context, isDeaf bool) error {
+	x.mu.Lock()
+	x.waiting = ctx
+	x.mu.Unlock()
 	vat.Go(ctx)
 	x.begun <- struct{}{}
 	<-ctx.Done()
