@@ -17,6 +17,7 @@ type GateKey struct{}
 type PageCall struct {
 	InterfaceID uint64
 	MethodID    uint16
+	Account     uint64 // a random number for the page, against which other nodes count the call
 }
 
 // Sync implements Gate.

@@ -124,6 +124,7 @@ func (ps *Peers) admit(c net.Conn, terms Listener, err error) {
 		p := ps.attach(t, terms)
 		if p.role = roleClient; terms.IsTrusted {
 			p.session.SetOriginator(nil) // Operators act as the vat.
+			p.session.SetAccount(0)
 		}
 	})
 	if err != nil {

@@ -41,6 +41,7 @@ func (s *Session) AddAddresses(addresses []string) {
 func (s *Session) Locate(listed, said, near []string, isNear bool) {
 	s.isListed, s.isNear = len(listed) > 0, isNear
 	if s.isListed {
+		s.SetAccount(0)
 		s.AddAddresses(listed)
 		return
 	}

@@ -108,12 +108,16 @@ type Usage struct {
 // Usage returns the current use of the limits that bound what one peer holds.
 func (s *Session) Usage() []Usage {
 	limits := &s.vat.cfg.Limits
+	most := amount{s.ownCalls(), s.ownBytes()}
+	for _, a := range s.byAccount {
+		most = amount{max(most.calls, a.used.calls), max(most.bytes, a.used.bytes)}
+	}
 	return []Usage{
 		{"Questions", s.otherQuestions(), limits.Questions},
 		{"Answers", s.otherAnswers(), limits.Answers},
-		{"Calls", s.calls - s.watches - s.messages, limits.Calls},
+		{"Calls", most.calls, limits.Calls},
 		{"Watches", max(s.watchQuestions, s.watchAnswers), limits.Watches},
-		{"CallBytes", max(s.callBytes, s.messageBytes), limits.CallBytes},
+		{"CallBytes", max(most.bytes, s.messageBytes), limits.CallBytes},
 		{"ResultBytes", s.resultBytes, limits.ResultBytes},
 		{"Exports", s.exports.len(), limits.Exports},
 		{"Imports", s.imports.len(), limits.Imports},

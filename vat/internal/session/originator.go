@@ -20,10 +20,12 @@ func (s *Session) receiveCaller(c *rpc.CallContext) *rpc.CallContext {
 			marked.Metadata = s.caller.Metadata
 		}
 		return &marked
-	case c.Originator != nil && !s.isListed:
-		return c.With(&rpc.Originator{IsProxy: true})
+	case s.isListed:
+		return c
+	case c.Originator != nil:
+		c = c.With(&rpc.Originator{IsProxy: true})
 	}
-	return c
+	return c.WithAccount(0)
 }
 
 // callerFor returns what the peer gets of the context of call, or nil.
@@ -39,6 +41,13 @@ func (s *Session) callerFor(call *Call) *rpc.CallContext {
 
 // PassedOn returns the context that c has when this vat passes it on.
 func (c *Call) PassedOn() *rpc.CallContext {
+	if c.Caller != nil && c.Caller.IsStreaming { // Credit bounds messages.
+		return c.withOriginator()
+	}
+	return c.withOriginator().WithAccount(c.Account())
+}
+
+func (c *Call) withOriginator() *rpc.CallContext {
 	if c.From == nil || c.From.mark == nil {
 		return c.Caller
 	}
