@@ -58,8 +58,10 @@ func (v *Core) ReceivedWork() ReceivedWork {
 // chargedResponse returns the response that has the charge for the call of a. It may be nil.
 func (a *answer) chargedResponse() *Response {
 	d, r := &a.s.vat.Drain, a.response
-	if inner := r.innermost(); inner != r && d.Phase() != stop.Serving && d.local.IsExcused(r) {
-		return inner
+	if inner := r.innermost(); inner != r && d.Phase() != stop.Serving {
+		if inner.charge != nil && inner.charge.isIncidental || d.local.IsExcused(r) {
+			return inner
+		}
 	}
 	return r
 }
