@@ -63,7 +63,7 @@ func callable(directory Directory) (directoryapi.Directory, *engine.Engine) {
 	c := capnp.Client(directory).AddRef()
 	e := gocapnp.EngineOf(c)
 	if e == nil && c.IsValid() { // an error, or a directory from a connection of go-capnp
-		e = gocapnp.NewAlone().Engine
+		e = engine.NewAlone()
 	}
 	return engine.ClientAs[directoryapi.Directory](e, c), e
 }

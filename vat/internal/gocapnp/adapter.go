@@ -42,11 +42,8 @@ func New(cfg Config) *Adapter {
 	return a
 }
 
-// NewAlone is like engine.NewAlone, for calls on clients that belong to no vat.
-func NewAlone() *Adapter {
-	a := &Adapter{Engine: engine.NewAlone(), promises: map[*Promise]bool{}}
-	a.Clients = a
-	return a
+func init() {
+	engine.NewClients = func(e *engine.Engine) engine.Clients { return &Adapter{Engine: e, promises: map[*Promise]bool{}} }
 }
 
 // Close ends the contexts of all methods that still run, and breaks the promises that nobody has resolved.

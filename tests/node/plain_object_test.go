@@ -1,0 +1,52 @@
+package node
+
+import (
+	"context"
+	"testing"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/nodetest"
+	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// TestPlainObjectWithRemoteReference passes a reference to another node to and from objects that no vat has called.
+func TestPlainObjectWithRemoteReference(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, host, app := t.Context(), sim.Start("host"), sim.Start("app")
+		printer, printed := slowReceiver(t, 0)
+		noError(t, vatwork.Publish(ctx, host, "printer", printer))
+		remote := vatwork.Find[api.Receiver](app, "printer")
+		var got api.Receiver
+		newReport := func() api.Receiver {
+			return api.NewReceiver(seat{subscribe: func(ctx context.Context, to api.Receiver) error {
+				got = to
+				return to.Tell(ctx, 0, api.Sender{})
+			}})
+		}
+		returned := func(x api.Receiver) api.Receiver {
+			return api.FrontFunc(func(context.Context, string) (api.Receiver, error) { return x, nil }).Get(ctx, "")
+		}
+		want := func(what string, err error) {
+			t.Helper()
+			if n := printed.Swap(0); err != nil || n != 1 {
+				t.Errorf("%s: %v after %d calls, want nil after 1", what, err, n)
+			}
+		}
+		want("a new object", newReport().Subscribe(ctx, remote))
+		if !got.IsSame(remote) {
+			t.Error("the object got a proxy")
+		}
+		used := newReport()
+		noError(t, used.Subscribe(ctx, api.NewReceiver(new(hearer))))
+		want("an object that was called before", used.Subscribe(ctx, remote))
+		want("an object that another has returned", returned(newReport()).Subscribe(ctx, remote))
+		want("a result", returned(remote).Tell(ctx, 0, api.Sender{}))
+		want("a result that is passed on", newReport().Subscribe(ctx, returned(remote)))
+		tail := api.NewReceiver(seat{subscribe: func(ctx context.Context, to api.Receiver) error { return to.Tell(vat.Tail(ctx), 0, api.Sender{}) }})
+		want("a tail call", tail.Subscribe(ctx, remote))
+
+		noError(t, app.Close())
+		want("after its vat has closed", used.Subscribe(ctx, vatwork.Find[api.Receiver](sim.Start("next"), "printer")))
+	})
+}
