@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/vatwork/vatwork"
@@ -45,6 +46,21 @@ func TestPlainObjectWithRemoteReference(t *testing.T) {
 		want("a result that is passed on", newReport().Subscribe(ctx, returned(remote)))
 		tail := api.NewReceiver(seat{subscribe: func(ctx context.Context, to api.Receiver) error { return to.Tell(vat.Tail(ctx), 0, api.Sender{}) }})
 		want("a tail call", tail.Subscribe(ctx, remote))
+
+		noError(t, vatwork.Publish(ctx, host, "front", api.FrontFunc(func(_ context.Context, name string) (api.Receiver, error) {
+			if name != "printer" {
+				return api.Receiver{}, vat.Forbidden
+			}
+			return printer, nil
+		})))
+		front := vatwork.Find[api.Front](app, "front")
+		want("a promise as a result", returned(front.Get(ctx, "printer")).Tell(ctx, 0, api.Sender{}))
+		failing := front.Get(ctx, "safe")
+		for _, when := range []string{"before", "after"} {
+			if err := returned(failing).Resolve(ctx); !errors.Is(err, vat.Forbidden) {
+				t.Errorf("a promise that is returned %s it fails: Resolve() = %v, want its error", when, err)
+			}
+		}
 
 		noError(t, app.Close())
 		want("after its vat has closed", used.Subscribe(ctx, vatwork.Find[api.Receiver](sim.Start("next"), "printer")))

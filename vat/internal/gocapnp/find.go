@@ -144,6 +144,22 @@ func (a *Adapter) follow(c capnp.Client, s capnp.ClientSnapshot) graph.Destinati
 	return d
 }
 
+// FindLater implements engine.Clients.
+func (a *Adapter) FindLater(promise *engine.Ref) (d graph.Destination) {
+	ctx, cancel := context.WithCancel(a.Closed())
+	var p *Promise
+	a.Loop.Run(func() { p, d = a.BeginPromise(cancel) })
+	a.Runners.Go(func() {
+		defer promise.Release()
+		if err := promise.Resolve(ctx); err != nil {
+			p.Reject(err)
+		} else {
+			p.Fulfill(promise.Client(nil))
+		}
+	})
+	return d
+}
+
 // EngineOf returns the engine of the vat that c belongs to, or nil if go-capnp alone has made c.
 func EngineOf(c capnp.Client) *engine.Engine {
 	if a := AdapterOf(c); a != nil {
