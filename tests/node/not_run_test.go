@@ -153,8 +153,8 @@ func TestNotRunIsNotPassedOn(t *testing.T) {
 		time.AfterFunc(time.Second, func() { cancel(refusal) })
 		r.want("a call that its errgroup cancels", greetError(group, r.spawnBlocking()), false)
 
-		attempts := []error{exc.New(exc.Disconnected, "", "lost"), refusal}
-		r.want("Retry after a lost call", vat.Retry(ctx, func() (err error) { err, attempts = attempts[0], attempts[1:]; return err }), false)
+		next := error(exc.New(exc.Disconnected, "", "lost"))
+		r.want("Retry after a lost call", vat.Retry(ctx, func() (err error) { err, next = next, refusal; return err }), false)
 		r.want("Retry", vat.Retry(ctx, func() error { return refusal }), true)
 	})
 }
