@@ -3,12 +3,7 @@ package messages
 import (
 	"context"
 	"errors"
-	"iter"
 	"log/slog"
-	"maps"
-	"slices"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -17,52 +12,14 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
-	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
+	"github.com/vatwork/vatwork/saved/internal/fakedb"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
-
-// A fakeStore holds the entries of one slot.
-type fakeStore struct {
-	mu      sync.Mutex
-	entries map[string][]byte
-}
-
-func (s *fakeStore) Get(_ context.Context, key string) ([]byte, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.entries[key], nil
-}
-
-func (s *fakeStore) Set(_ context.Context, entries ...database.Entry) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, e := range entries {
-		if s.entries[e.Key] = e.Value; e.Value == nil {
-			delete(s.entries, e.Key)
-		}
-	}
-	return nil
-}
-
-func (s *fakeStore) Range(_ context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all := maps.Clone(s.entries)
-	return func(yield func(database.Entry, error) bool) {
-		for _, key := range slices.Sorted(maps.Keys(all)) {
-			if strings.HasPrefix(key, prefix) && key > after && !yield(database.Entry{Key: key, Value: all[key]}, nil) {
-				return
-			}
-		}
-	}
-}
-
-func (s *fakeStore) Close() error { return nil }
 
 // serving is the stop sequence of a node that never stops.
 type serving struct{ stop.Sequence }
@@ -72,7 +29,7 @@ func (serving) AdmitsDeliveries() bool { return true }
 // A world is a courier with one outbox, whose receivers are a function at another node. It runs in virtual time.
 type world struct {
 	*testing.T
-	store   *fakeStore
+	store   *fakedb.Slot
 	courier *Courier
 	outbox  *Outbox
 
@@ -85,7 +42,7 @@ var errOwn = errors.New("the method's own error")
 // inWorld runs f with a node that takes a number of deliveries at a time, each with 4 KiB.
 func inWorld(t *testing.T, places int, f func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{T: t, store: &fakeStore{entries: map[string][]byte{}}}
+		w := &world{T: t, store: new(fakedb.Slot)}
 		v, log := new(vat.Vat), slog.New(slog.DiscardHandler)
 		parts.Of(v).Stop = serving{}
 		w.courier = NewCourier(Config{Vat: v, Kinds: map[string]*activation.Kind{"thing": {Name: "thing"}}, Log: log, RepeatLog: log})
