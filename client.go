@@ -21,6 +21,7 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/control"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/node/guests"
@@ -253,7 +254,7 @@ func untilOne(ctx context.Context, n int, attempt func(ctx context.Context, i in
 func explainDial(client transport.VatID, err error) error {
 	hint, text := "", err.Error() // Errors of nodes arrive as text.
 	switch {
-	case strings.Contains(text, nothingPublished):
+	case strings.Contains(text, errcode.NothingPublishedText):
 		hint = " (the function that the nodes give to vatwork.PublishFor has no object for this id)"
 	case strings.Contains(text, cluster.ErrNotAdmitted.Error()):
 		hint = " (to find all names, it needs its id in the file of --allow, or Config.Allow, which nodes read at their start and after vatnode reload; " +

@@ -25,7 +25,7 @@ func (e *RefusedError) Error() string {
 func (e *RefusedError) Unwrap() error { return e.Reason }
 
 // notAdmitted returns the text in the Abort for a vat that Config.Admit refuses: see docs/contributing/wire.md.
-func notAdmitted(id VatID) string { return fmt.Sprintf("vat %s is not admitted", id) }
+func notAdmitted(id VatID) string { return fmt.Sprintf("vat %s%s", id, errcode.NotAdmittedText) }
 
 // IsRefusal reports whether an Abort's reason means that the peer's Config.Admit refused the vat self. If the Abort is
 // the peer's first message, the peer has read only our Hello.
@@ -37,7 +37,7 @@ func IsRefusal(reason string, self VatID) bool { return strings.Contains(reason,
 //
 // Deprecated: It is exported only for Vatwork's own packages.
 func ReasonOfRefusal(text string) (reason string, isRefusal bool) {
-	_, reason, isRefusal = strings.Cut(text, " is not admitted: ")
+	_, reason, isRefusal = strings.Cut(text, errcode.NotAdmittedText+": ")
 	return reason, isRefusal
 }
 

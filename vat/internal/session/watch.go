@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -76,7 +77,7 @@ func (q *question) keepsWatching(msg *rpc.Message) bool {
 
 // IsRefusedWatch reports whether a watch has failed because of a limit, which says nothing about its object.
 func IsRefusedWatch(failure *rpc.Exception) bool {
-	return failure.Type == rpc.Overloaded && strings.Contains(failure.Reason, ": Limits.")
+	return failure.Type == rpc.Overloaded && strings.Contains(failure.Reason, errcode.LimitText)
 }
 
 // IsLostRoute reports whether a watch may have failed only because of its route, which later calls may no longer take.
