@@ -146,3 +146,18 @@ func TestOwnersWaitsForChange(t *testing.T) {
 		c.settle()
 	})
 }
+
+// A node loses its lease while slots are trying to move, and takes them again before those attempts have failed.
+func TestFailedMoveOfLostSlot(t *testing.T) {
+	inCluster(t, 1, func(c *cluster) {
+		c.isBusy.Store(true)
+		a, b := c.join("a"), c.join("b")
+		for len(a.Slots()) == database.Slots {
+			time.Sleep(100 * time.Millisecond)
+		}
+		b.crash()
+		a.expire()
+		a.RebalanceSoon()
+		c.wantShares(a)
+	})
+}
