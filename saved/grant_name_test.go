@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -52,12 +53,14 @@ func (w nameWitness) Itself(ctx context.Context) (vaultapi.Window, error) {
 func TestGrantName(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		ctx, w := t.Context(), nameWitness{seen: make(chan string, 10)}
+		var opening atomic.Pointer[context.Context]
 		sim.Deploy("host", func(ctx context.Context, node *vatwork.Node) error {
 			_, err := Serve(ctx, node, ServeOptions{Shared: sim.Database(node)}, KindOf("witness", walletapi.Scripted(vaultapi.VaultMethods),
 				func(ctx context.Context, _ chat.Recipe) (vaultapi.VaultServer, error) {
 					if name := GrantName(ctx); name != "" {
 						t.Errorf("the open function sees %q", name)
 					}
+					opening.Store(&ctx)
 					return w, nil
 				}))
 			return err
@@ -122,6 +125,7 @@ func TestGrantName(t *testing.T) {
 		sim.Restart("host")
 		time.Sleep(3 * time.Second)
 		want("the first call after a restart", "lasting", report(ctx, Live[walletapi.Wallet](member, link)))
+		want("a goroutine that has kept the open function's context", "", w.report(*opening.Load()))
 	})
 }
 

@@ -26,8 +26,9 @@ func Grant(ctx context.Context, name string, all ...Term) (link string, _ Change
 // GrantName returns the name of the grant that the call with ctx has come through, if that is a grant of the durable object whose
 // method runs. A derived link has the name of the grant that it came from. The object's node sets the name, so no holder can forge it.
 //
-// Otherwise the name is "": for calls without a link, tail calls, durable messages, reminders, timers, and the function that opens
-// the object. It can also be "" for a call on a reference that the object has returned to a holder. So never take "" to mean the owner.
+// Otherwise the name is "": for calls without a link, tail calls, durable messages, reminders, timers, interceptors, and the function
+// that opens the object. It can also be "" for a call on a reference that the object has returned to a holder. So never take "" to
+// mean the owner.
 //
 // If a method with an idempotency key has called GrantName, its outcome is replayed only to calls with the same name. Others fail
 // with vat.KeyReused.

@@ -15,8 +15,8 @@ var errOtherGrant = errcode.With(errors.New("a caller with another grant name ha
 
 // GrantName implements saved.GrantName.
 func GrantName(ctx context.Context) string {
-	a, o, err := methodOf(ctx)
-	if err != nil || a.IsOpening() { // The open function borrows the context of whichever call comes first.
+	_, o, err := methodOf(ctx)
+	if err != nil {
 		return ""
 	}
 	if c, isKeyed := ctx.Value(onceKey{}).(*onceCall); isKeyed && c.object == o {
