@@ -52,6 +52,16 @@ test("retryWithKey gives up on a call that hangs", async t => {
   assert.deepEqual([error.code, time], ["failed", 300_000])
 })
 
+test("retry refuses a reference or a call in place of its function", async t => {
+  const server = await new Server(new Store()).start()
+  const store = connect(server.url)
+  t.after(() => { store[Symbol.dispose](); return server.stop() })
+  await assert.rejects(retry(store, store => store.read("a")), /retry needs a function/)
+  await assert.rejects(retry(store.read("a")), /retry needs a function/)
+  await assert.rejects(retry(Promise.resolve()), /retry needs a function/)
+  await assert.rejects(retryWithKey(store, store.read("a")), /retryWithKey needs a reference and a function/)
+})
+
 test("retry waits for room among the calls that wait for a connection", async t => {
   const server = await new Server(new Store()).start()
   let store
