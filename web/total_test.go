@@ -273,6 +273,25 @@ func TestTotalUnusedObjects(t *testing.T) {
 	})
 }
 
+// TestTotalKeepsBatchResults sends a batch with its pulls at the end, as Promise.all does, when idle tabs have nearly filled the total.
+// Only their results are evicted.
+func TestTotalKeepsBatchResults(t *testing.T) {
+	withSite(t, web.Limits{TotalBytes: 4 << 20}, func(t *testing.T, s *site) {
+		for s.used() < 3500<<10 {
+			s.open("archive", push("text", "200000"))
+		}
+		const results = 20
+		batch := append([]string{`["push",` + quoted(40_000) + `]`}, times(results-1, `["push",["pipeline",1]]`)...)
+		for id := range results {
+			batch = append(batch, fmt.Sprintf(`["pull",%d]`, id+1))
+		}
+		answer, _ := io.ReadAll(s.post(batch...))
+		if n := strings.Count(string(answer), resolved); n != results {
+			t.Errorf("got %d of %d results", n, results)
+		}
+	})
+}
+
 // TestTotalKeepsReferences has a page with many references that it has neither awaited nor pinned, while others fill the total.
 func TestTotalKeepsReferences(t *testing.T) {
 	withSite(t, web.Limits{TotalBytes: 8 << 20}, func(t *testing.T, s *site) {
