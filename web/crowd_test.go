@@ -141,3 +141,29 @@ func TestCrowdFrozen(t *testing.T) {
 		expect(t, (<-errs).Error(), "Limits.TotalBytes")
 	})
 }
+
+// TestCrowdCallsDuringBurst has pages that call before they have answered a burst of short messages. The burst leaves room for that.
+func TestCrowdCallsDuringBurst(t *testing.T) {
+	withSite(t, web.Limits{TotalBytes: 2 << 20}, func(t *testing.T, s *site) {
+		readers := map[peer]libraryapi.Reader{}
+		for range 20 {
+			p, reader := s.subscribe()
+			readers[p] = reader
+		}
+		for range 60 {
+			for _, reader := range readers {
+				if err := reader.Tell(vat.OneWay(t.Context()), "news"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			synctest.Wait()
+		}
+		for p := range readers {
+			got := p.call(0, "add", "1,2")
+			for strings.Contains(got, "news") {
+				got = p.receive()
+			}
+			expect(t, got, resolved)
+		}
+	})
+}

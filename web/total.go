@@ -79,13 +79,13 @@ func (a *account) isCharged() bool {
 
 // reserve counts memory that is about to be allocated, or returns total.err.
 func (a *account) reserve(bytes int) error {
-	a.makeRoom(bytes, nil)
+	a.makeRoom(bytes, a.total.limit, nil)
 	return a.change(bytes, true)
 }
 
 // reserveLocked is reserve for callers that hold session.mu.
 func (a *account) reserveLocked(bytes int) error {
-	a.makeRoom(bytes, a.session)
+	a.makeRoom(bytes, a.total.limit, a.session)
 	return a.change(bytes, true)
 }
 
@@ -95,11 +95,17 @@ func (a *account) add(bytes int) { _ = a.change(bytes, false) }
 // free undoes reserve or add.
 func (a *account) free(bytes int) { a.add(-bytes) }
 
-// makeRoom reports whether more bytes are exempt or within the limit. It evicts results if that helps. locked is the session whose
+// hasRoomForBurst reports whether a call to the page needs no pacing. Bursts leave a quarter of the limit for the pages' own calls,
+// which would otherwise fail until the burst is over.
+func (a *account) hasRoomForBurst(bytes int) bool {
+	return a.makeRoom(bytes, a.total.limit-a.total.limit/4, nil)
+}
+
+// makeRoom reports whether more bytes are exempt or within limit. It evicts results if that helps. locked is the session whose
 // mu the caller holds, or nil.
-func (a *account) makeRoom(bytes int, locked *session) bool {
+func (a *account) makeRoom(bytes int, limit int64, locked *session) bool {
 	fits := func() bool {
-		if a.total.used.Load()+int64(bytes)+chargeUnit <= a.total.limit {
+		if a.total.used.Load()+int64(bytes)+chargeUnit <= limit {
 			return true
 		}
 		a.mu.Lock()
