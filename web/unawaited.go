@@ -2,10 +2,11 @@ package web
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 // Each page's own limits allow tens of megabytes of unawaited results (see evict.go), so idle tabs would fill Limits.TotalBytes.
@@ -139,7 +140,7 @@ func (s *session) trimLocked(keep int64, upTo worth) {
 		all = append(all, c)
 	}
 	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(int(b.worth-a.worth), b.lastUse-a.lastUse, b.id-a.id) })
-	reason := exc.New(exc.Overloaded, "", fmt.Sprintf("%v: %v", s.account.total.err, errEvicted))
+	reason := &exc.Exception{Type: exc.Overloaded, Cause: errcode.Errorf("%v: %v", s.account.total.err, errEvicted)}
 	for _, c := range all {
 		if x := s.exports[c.id]; int64(x.evictable) <= keep {
 			keep -= int64(x.evictable)
