@@ -51,6 +51,7 @@ func TestCancelRunningReminder(t *testing.T) {
 					}
 					vat.Go(ctx)
 					<-written
+					time.Sleep(time.Second) // Advance has to wait for a canceled run, too.
 					for _, d := range tt.own {
 						if err := Write(ctx, change(d)); err != nil {
 							s.Error(err)
