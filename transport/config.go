@@ -51,6 +51,9 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+// maxBundleFrame bounds the frame of a bundle, including its metadata.
+const maxBundleFrame = 32 << 10
+
 // withDefaults checks c and returns it with its zero fields filled in. epoch replaces an Epoch of
 // 0.
 func (c Config) withDefaults(epoch uint64) (Config, error) {
@@ -65,6 +68,9 @@ func (c Config) withDefaults(epoch uint64) (Config, error) {
 	c.Limits = c.Limits.withDefaults()
 	if c.Limits.KeepAlive < 0 {
 		c.Features &^= featureHeartbeats
+	}
+	if c.Limits.MaxMessageBytes < maxBundleFrame {
+		c.Features &^= featureBundles
 	}
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Wrap == nil {

@@ -29,6 +29,7 @@ type crew struct {
 	first     int
 	takes     uint
 	hasRelief bool
+	isFIFO    bool
 
 	idle       []chan Job // one for each idle goroutine, latest last. A nil job makes it the relief.
 	unneeded   int        // how many of them have been idle since the latest trim
@@ -55,8 +56,18 @@ func GoWarm(job Job) {
 }
 
 // Queue is like GoWarm, for a caller that goes on. It wakes no goroutine if one is on its way already.
-func Queue(job Job) {
-	c := ownCrew()
+func Queue(job Job) { ownCrew().queue(job) }
+
+// A FIFO is like Queue, but has goroutines of its own, and always starts the oldest job first.
+type FIFO struct{ crew crew }
+
+// NewFIFO returns an idle FIFO. Its goroutines end by themselves.
+func NewFIFO() *FIFO { return &FIFO{crew{isFIFO: true}} }
+
+// Queue runs job on another goroutine.
+func (f *FIFO) Queue(job Job) { f.crew.queue(job) }
+
+func (c *crew) queue(job Job) {
 	c.mu.Lock()
 	if c.first > len(c.jobs)/2 {
 		c.jobs, c.first = slices.Delete(c.jobs, 0, c.first), 0
@@ -115,7 +126,7 @@ func (c *crew) take(next chan Job, isRelief bool) (job Job) {
 	if last := len(c.jobs) - 1; last < c.first {
 		c.idle = append(c.idle, next)
 		c.trimLaterLocked()
-	} else if c.takes++; last-c.first < longQueue || c.takes%oldestEvery == 0 {
+	} else if c.takes++; c.isFIFO || last-c.first < longQueue || c.takes%oldestEvery == 0 {
 		job, c.jobs[c.first] = c.jobs[c.first], nil
 		c.first++
 	} else {

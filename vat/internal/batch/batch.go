@@ -1,9 +1,7 @@
 package batch
 
 import (
-	"encoding/binary"
 	"errors"
-	"iter"
 	"slices"
 	"strings"
 
@@ -14,49 +12,13 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// Deliver is the method that carries a batch.
-var Deliver = rpc.Method{Interface: vatnet.Batch_TypeID}
-
-// Each message is a header, and then its parameters as one segment.
 const (
-	HeaderBytes = 16 // the interface id in 8 bytes, the method id in 4, and the bytes of the segment in 4
-
-	MaxMessages     = 256      // one-way messages in a batch; beyond: a new batch starts; an oversized incoming batch is refused
-	MaxMessageBytes = 1 << 10  // parameter bytes of a batched message; beyond: it is sent individually
-	FullBytes       = 16 << 10 // a batch with this many bytes takes no more messages
+	MaxMessages = 256      // one-way messages in a batch; beyond: a new batch starts; an oversized incoming batch is refused
+	FullBytes   = 16 << 10 // a batch with this many bytes takes no more messages
 )
 
-// Messages are the content of a batch.
-type Messages []byte
-
-// Add appends a message.
-func (all Messages) Add(m rpc.Method, segment []byte) Messages {
-	all = binary.LittleEndian.AppendUint64(all, m.Interface)
-	all = binary.LittleEndian.AppendUint64(all, uint64(m.Ordinal)|uint64(len(segment))<<32)
-	return append(all, segment...)
-}
-
-// Cut returns the method and the parameters of the first message, and the other messages.
-func (all Messages) Cut() (m rpc.Method, segment []byte, rest Messages) {
-	header := binary.LittleEndian.Uint64(all[8:])
-	end := HeaderBytes + int(header>>32)
-	return rpc.Method{Interface: binary.LittleEndian.Uint64(all), Ordinal: uint16(header)}, all[HeaderBytes:end:end], all[end:]
-}
-
-// All yields the method and the parameters of each message.
-func (all Messages) All() iter.Seq2[rpc.Method, []byte] {
-	return func(yield func(rpc.Method, []byte) bool) {
-		for left := all; len(left) > 0; {
-			m, segment, rest := left.Cut()
-			if left = rest; !yield(m, segment) {
-				return
-			}
-		}
-	}
-}
-
-// Params returns the parameters of Deliver.
-func (all Messages) Params() (*wire.Content, error) {
+// Params returns the parameters of rpc.Deliver.
+func Params(all rpc.Messages) (*wire.Content, error) {
 	content, params, err := wire.NewContentFor(capnp.ObjectSize{PointerCount: 1}, len(all))
 	if err != nil {
 		return nil, err
@@ -67,7 +29,7 @@ func (all Messages) Params() (*wire.Content, error) {
 var errMalformed = errors.New("the batch is malformed, or too large")
 
 // Read checks and counts the messages in the parameters of a peer's call, which may be nil.
-func Read(params *wire.Content) (all Messages, count int, err error) {
+func Read(params *wire.Content) (all rpc.Messages, count int, err error) {
 	if params == nil {
 		return nil, 0, nil
 	}
@@ -78,15 +40,9 @@ func Read(params *wire.Content) (all Messages, count int, err error) {
 	if all, err = vatnet.Batch_deliver_Params(root.Struct()).Messages(); err != nil {
 		return nil, 0, err
 	}
-	for rest := all; len(rest) > 0; count++ {
-		if len(rest) < HeaderBytes || count == MaxMessages {
-			return nil, 0, errMalformed
-		}
-		size := binary.LittleEndian.Uint32(rest[12:])
-		if size == 0 || size%8 != 0 || size > MaxMessageBytes || int(size) > len(rest)-HeaderBytes {
-			return nil, 0, errMalformed
-		}
-		rest = rest[HeaderBytes+size:]
+	count, ok := all.Count()
+	if !ok || count > MaxMessages {
+		return nil, 0, errMalformed
 	}
 	return all, count, nil
 }

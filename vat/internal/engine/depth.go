@@ -14,4 +14,4 @@ func (e *Engine) DepthLimit() int {
 }
 
 // show makes the view of f read its segment. A message of a peer's batch is measured here, so that it fails alone.
-func (f *frame) show(isOfPeer bool) error { return f.view.Show(f.segment, isOfPeer, f.e.depthLimit) }
+func (f *frame) show(isBatched bool) error { return f.view.Show(f.segment, isBatched, f.e.depthLimit) }

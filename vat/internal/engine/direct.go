@@ -228,10 +228,20 @@ func (d *direct) adopt() bool {
 // InLoop runs f in a turn, with the Response of m. It does nothing if m has no caller, or has answered it already.
 func (m *Incoming) InLoop(f func(*session.Response)) {
 	m.e.Loop.Do(turns.Func(func() {
-		if d := m.direct(); d == nil || d.adopt() {
-			f(m.call.Results)
+		if call, hasCaller := m.loopCall(); hasCaller {
+			f(call.Results)
 		}
 	}))
+}
+
+// loopCall returns the call by which the loop answers m, in a turn. It adopts a direct call, and inflates a thin one.
+func (m *Incoming) loopCall() (_ *session.Call, hasCaller bool) {
+	if p := m.single(); p != nil {
+		p.Inflate()
+		return p.call, true
+	}
+	d := m.direct()
+	return m.call, d == nil || d.adopt()
 }
 
 // NeedsPipeline reports whether a caller may be using the references in the results of m before they are there.

@@ -4,11 +4,12 @@ import "github.com/vatwork/vatwork/vat/internal/rpc"
 
 // An outbox has the messages for a peer, until the layer above takes them.
 type outbox struct {
-	out       []rpc.Message
-	committed int           // how many messages in out are from earlier turns, and are sent even if this one fails
-	turn      uint64        // the last turn that the session had a part in
-	listed    bool          // in Work.Send
-	broken    []rpc.Message // Resolves of broken capabilities, sent behind the message that names them
+	out        []rpc.Message
+	committed  int           // how many messages in out are from earlier turns, and are sent even if this one fails
+	turn       uint64        // the last turn that the session had a part in
+	listed     bool          // in Work.Send
+	hasBundles bool          // in out
+	broken     []rpc.Message // Resolves of broken capabilities, sent behind the message that names them
 }
 
 // send adds msg to the messages that Take returns.
@@ -40,6 +41,10 @@ func (s *Session) sendBroken() {
 // spare, which an earlier call returned.
 func (s *Session) Take(spare []rpc.Message) []rpc.Message {
 	out := s.out
+	if s.hasBundles {
+		s.hasBundles = false
+		s.vat.recycleBundles(out)
+	}
 	clear(spare)
 	s.out = spare[:0]
 	return out

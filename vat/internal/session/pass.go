@@ -1,6 +1,9 @@
 package session
 
-import "github.com/vatwork/vatwork/vat/internal/graph"
+import (
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
 
 // A Pass lets calls go through an object within their turn, instead of being listed for its Host to forward.
 type Pass struct {
@@ -11,10 +14,15 @@ type Pass struct {
 // Delivered is called for each call of Work.Calls, when the Host of its object gets it.
 func (o *Object) Delivered() { o.listed-- }
 
-// mayPass reports whether call can use o.Pass. It must not overtake a listed call. A peer's call to another peer has to
-// become a tail call, so that its results can bypass this vat.
+// passes reports whether calls of m can use o.Pass now. They must not overtake a listed call.
+func (o *Object) passes(m rpc.Method) bool {
+	return o.listed == 0 && o.Pass.Takes(m.Interface) && !IsLost(o.Pass.To)
+}
+
+// mayPass reports whether call can use o.Pass. A peer's call to another peer has to become a tail call, so that its
+// results can bypass this vat.
 func (o *Object) mayPass(call *Call) bool {
-	if o.listed > 0 || call.Relays == MaxRelays || !o.Pass.Takes(call.Method.Interface) || IsLost(o.Pass.To) {
+	if call.Relays == MaxRelays || !o.passes(call.Method) {
 		return false
 	}
 	_, staysHere := graph.End(o.Pass.To).(*Object)

@@ -239,7 +239,8 @@ type testbed struct {
 	v      *Core
 	s      *Session
 	object *Object
-	calls  []*Call   // of local code
+	calls  []*Call // of local code
+	thin   []*thinSent
 	about  *Response // of the call that the turn works on. check fails it, as a caller of Turn must
 
 	held    graph.Destination // that local code calls again after the turn; may be nil
@@ -349,7 +350,7 @@ func (b *testbed) check(sessions []*Session) string {
 			return fmt.Sprintf("call %d neither waits nor runs, and has not returned", i)
 		}
 	}
-	return ""
+	return b.checkThin()
 }
 
 // TestEachStatement makes turns panic at each of their statements. After that, every call must
@@ -358,7 +359,7 @@ func TestEachStatement(t *testing.T) {
 	if arm == nil {
 		t.Skip("see -panics")
 	}
-	for _, tt := range failingTurns {
+	for _, tt := range slices.Concat(failingTurns, thinTurns) {
 		t.Run(tt.name, func(t *testing.T) { failAtEach(t, tt.turn) })
 		t.Run(tt.name+", and all sessions end", func(t *testing.T) {
 			failAtEach(t, func(b *testbed) func() {

@@ -38,36 +38,37 @@ type View struct {
 	size  int
 }
 
-// Show makes v read segment, which has at least one word. A segment from a peer may have at most maxDepth levels.
-func (v *View) Show(segment []byte, isOfPeer bool, maxDepth int) error {
+// Show makes v read segment, which has at least one word. If it is from a peer and hasn't been measured, it may have at most
+// maxDepth levels, and viewLimit applies.
+func (v *View) Show(segment []byte, isUnmeasured bool, maxDepth int) error {
 	v.Release()
 	v.arena.ReplaceData(segment)
 	p := pointerAt(segment, 0)
-	if p != 0 && p == v.shape && len(segment) == v.size { // The struct is in the same place.
-		if p.pointers() == 0 {
-			return nil
-		}
-		v.msg.ResetReadLimit(viewLimit)
-		if !isOfPeer || isFlat(segment) {
-			return nil
-		}
-		return (*Content)(&v.msg).CheckDepth(maxDepth)
+	isInPlace := p != 0 && p == v.shape && len(segment) == v.size // root is still valid.
+	if isInPlace && p.pointers() == 0 {
+		return nil
 	}
-	v.shape, v.size = 0, len(segment)
-	v.msg.Arena, v.msg.DepthLimit = &v.arena, measuredLimit
+	v.msg.ResetReadLimit(unlimited)
+	if !isInPlace {
+		v.shape, v.size = 0, len(segment)
+		v.msg.Arena, v.msg.DepthLimit = &v.arena, measuredLimit
+		root, err := v.msg.Root()
+		v.root = root.Struct()
+		if err != nil {
+			return err
+		}
+		if p.isStruct() {
+			v.shape = p
+		}
+	}
+	if !isUnmeasured {
+		return nil
+	}
 	v.msg.ResetReadLimit(viewLimit)
-	root, err := v.msg.Root()
-	v.root = root.Struct()
-	if err == nil && p.isStruct() {
-		v.shape = p
-	}
-	if err == nil && isOfPeer {
-		err = (*Content)(&v.msg).CheckDepth(maxDepth)
-	}
-	return err
+	return (*Content)(&v.msg).CheckDepth(maxDepth)
 }
 
-// viewLimit is how many bytes may be read through the pointers of a message in a View. Such messages are small.
+// viewLimit is how many bytes may be read through the pointers of an unmeasured message in a View. Such messages are small.
 const viewLimit = 1 << 20
 
 // Root returns the root of the latest message.

@@ -1,0 +1,197 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/driver"
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/wire"
+)
+
+// This file lets a parcel travel in a bundle, and do without its Call until something needs that: see session.Thin.
+
+// alwaysBundle bundles lone messages, too, if the linker sets it. The tests must pass either way.
+var alwaysBundle string
+
+// thinParcel is what a parcel keeps in place of its Call.
+type thinParcel struct {
+	ctx      context.Context
+	options  *callctx.Options
+	refs     [rpc.MaxShortCaps]*Ref // until its turn
+	question session.ThinQuestion
+	unsent   int64 // its part of Engine.unsentRoom
+
+	// Memory for the first message:
+	receipt [1]receipt
+	inline  [64]byte
+}
+
+var _ driver.ThinCaller = (*parcel)(nil)
+
+// spareParcels has the parcels that have stayed thin. Whatever keeps a parcel beyond a turn inflates it.
+var spareParcels = sync.Pool{New: func() any { return new(parcel) }}
+
+// mayBeThin reports whether p can do without its call. A lone message keeps it, and its sender writes it at once.
+func (p *parcel) mayBeThin() bool {
+	c := p.call
+	switch {
+	case c.mode != posted, plainPath != "", !p.isOneOfMany() && alwaysBundle == "":
+		return false
+	case !c.to.outbox.Load().takesBundles.Load(), c.to.isReleased(), p.charge.Paid.IsOfGroup():
+		return false
+	case c.raw != nil, c.isIntercepted(), capability.BuiltinOf(c.method.InterfaceID) != capability.NotBuiltin:
+		return false
+	case !c.options.IsOneWay && c.ctx.Done() != p.tally.withdrawn(): // A hook has added a cancellation to the detached context.
+		return false
+	}
+	return c.isSmall(rpc.MaxShortCaps) && p.caller.FitsBundle() && p.tally.mayBeThinIn(c.e)
+}
+
+// postThin copies the message, ends its Call, and hands p to the loop.
+func (p *parcel) postThin() {
+	c, e, to := p.call, p.e, p.to
+	o := to.outbox.Load()
+	mayBatch := o.mayBatch(c, p.charge.Paid)
+	c.params.bind(e)
+	to.enterLoop()
+	to.beginDetour()
+	copy(p.refs[:], c.params.Refs)
+	p.call, p.ctx, p.options, p.receipt[0] = nil, c.ctx, c.options, c.receipt
+	p.messages = rpc.Messages(p.inline[:0]).Add(c.local.Method, c.paramContent().Segment())
+	if p.needsReceipts() {
+		p.receipts = p.receipt[:]
+	}
+	c.recycle()
+	p.unsent = int64(len(p.messages) + p.caller.Size())
+	isAhead := e.unsentRoom.Add(-p.unsent) < 0
+	if mayBatch {
+		used, _ := p.charge.Paid.Credit.Usage()
+		o.post(p, used.Count)
+	} else {
+		e.Loop.PostCredited(p)
+		to.seal()
+	}
+	if isAhead { // Limits.QueueBytes slows a sender down only after its messages have reached the connection.
+		e.Loop.RunAfter(func() {})
+	}
+}
+
+// sendThin sends p in its turn, or reports false if it needs its call after all. That is always so during a stop, which keeps
+// parcels: see Engine.Sent.
+func (p *parcel) sendThin(to graph.Destination) bool {
+	p.e.unsentRoom.Add(p.unsent)
+	if p.tally.isUnwanted() || len(p.messages) > rpc.MaxShortBytes {
+		return false
+	}
+	x := rpc.Short{Messages: p.messages, Count: p.charge.Amount.Count}
+	if x.Count > 1 {
+		route := flow.RouteOf(to)
+		if !p.charge.Paid.TakesBatches(route) {
+			return false
+		}
+		to = route.Receiver
+	}
+	caps := make([]graph.Destination, 0, rpc.MaxShortCaps)
+	for _, r := range p.passedRefs() {
+		if r.err != nil || r.isOfMessage {
+			return false
+		}
+		caps = append(caps, r.destination())
+	}
+	if !p.question.Send(p, to, &x, p.caller, caps) {
+		return false
+	}
+	clear(p.refs[:])
+	p.enterLane(session.Cost(len(p.messages)-rpc.HeaderBytes, p.caller, len(caps)))
+	p.to.updateHost()
+	p.to.endDetour()
+	return true
+}
+
+func (p *parcel) passedRefs() []*Ref {
+	if n := slices.Index(p.refs[:], nil); n >= 0 {
+		return p.refs[:n]
+	}
+	return p.refs[:]
+}
+
+// Inflate implements session.Thin: it gives p the call that it would have had, in its turn or a later one. It is idempotent.
+func (p *parcel) Inflate() {
+	if p.call != nil {
+		return
+	}
+	c := &Call{request: request{to: p.to, ctx: p.ctx, method: p.method, options: p.options, receipt: p.receipt[0], parcel: p, mode: posted}}
+	method, segment, _ := p.messages.Cut()
+	c.e, c.local.Method, c.local.Size, c.local.Caller = p.e, method, len(segment), p.caller
+	c.detach()
+	p.e.Core.Begin(&c.local, SentCall{c})
+	host, isBatch := p.question.To, p.charge.Amount.Count > 1
+	if host == nil {
+		c.local.Content, c.params.Refs = wire.CopySegment(segment), p.passedRefs()
+	} else {
+		if isBatch {
+			c.local.Method, c.host = rpc.Deliver, host
+		}
+		p.question.Adopt(p, &c.local)
+	}
+	p.call = c
+	if isBatch {
+		c.receipt = receipt{}
+	} else {
+		p.batchMemory = batchMemory{}
+	}
+	if host != nil {
+		SentCall{c}.follow()
+	}
+}
+
+// Succeeded implements driver.ThinCaller.
+func (p *parcel) Succeeded() {
+	// A stop has to wait for hooks and spans, so their parcel must stay in Engine.outgoing until they have ended.
+	if p.call != nil || slices.ContainsFunc(p.receipts, func(r receipt) bool { return r.onEnd != nil }) {
+		p.sent().local.Results.Return(nil, 0, nil)
+		return
+	}
+	p.charge.End()
+	if len(p.receipts) > 0 {
+		p.e.reportLater(p.receipts)
+	}
+	p.e.outgoing.Done(&p.entry)
+	p.recycle()
+	*p = parcel{}
+	spareParcels.Put(p)
+}
+
+// successes is the task that reports thin messages which have succeeded together.
+type successes struct {
+	e        *Engine
+	receipts []receipt
+}
+
+var spareSuccesses = sync.Pool{New: func() any { return new(successes) }}
+
+func (e *Engine) reportLater(all []receipt) {
+	s, isOpen := e.LastTask().(*successes)
+	if !isOpen {
+		s = spareSuccesses.Get().(*successes)
+		s.e = e
+		e.After(s)
+	}
+	s.receipts = append(s.receipts, all...)
+}
+
+func (s *successes) Do() {
+	now := s.e.Uptime()
+	for i := range s.receipts {
+		s.receipts[i].report(now, nil)
+	}
+	s.e, s.receipts = nil, s.receipts[:0]
+	spareSuccesses.Put(s)
+}
