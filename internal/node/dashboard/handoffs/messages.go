@@ -27,19 +27,10 @@ type ownRecord struct {
 	record
 	version   uint64    // of the latest change
 	peer      string    // the peer that first mentioned the handoff
+	quota     *quota    // that counts it; nil once it is evicted
 	embargo   string    // of the Accept
 	targets   []entryID // the promises and vines that stand for the object at the recipient: Disembargoes target them
 	isPartial bool      // it began while the log got only RareMessages
-}
-
-// A recordOwner groups records for limit. A peer's slow and failed handoffs form their own group, so that they are kept longer.
-type recordOwner struct {
-	peer        string
-	isInTrouble bool
-}
-
-func (r *ownRecord) owner() recordOwner {
-	return recordOwner{r.peer, r.Err != "" || !r.Ended.IsZero() && r.Ended.Sub(r.Began) >= Slow}
 }
 
 // Add records a message of this vat, if it belongs to a handoff or may lead to one. Each kind of message has a function below, which finds
@@ -114,7 +105,7 @@ func (x *Log) call(e trace.Event) {
 	}
 	if l.Target != nil && l.Target.Answer != nil {
 		q := x.questions[entryID{l.From, l.To, *l.Target.Answer}]
-		if r := x.withNonce(q.nonce); r != nil && q.Line.Msg == "accept" {
+		if r := x.byNonce[q.nonce]; r != nil && q.Line.Msg == "accept" {
 			x.addEvent(r, e)
 			x.addQuestion(e, r)
 			return
@@ -129,7 +120,7 @@ func (x *Log) returned(e trace.Event) {
 	id := entryID{l.To, l.From, *l.ID}
 	q, isKnown := x.questions[id]
 	delete(x.questions, id)
-	switch r := x.withNonce(q.nonce); {
+	switch r := x.byNonce[q.nonce]; {
 	case !isKnown:
 		x.introduce(e, nil)
 	case q.nonce == "":
@@ -138,6 +129,7 @@ func (x *Log) returned(e trace.Event) {
 	case r != nil: // Otherwise there were too many others.
 		x.addEvent(r, e)
 		r.answered(q.Line, e)
+		x.recount(r)
 	}
 }
 
@@ -167,6 +159,7 @@ func (x *Log) introduce(e trace.Event, before []trace.Event) {
 			continue
 		}
 		r.prepend(before)
+		x.recount(r)
 		r.targets = append(r.targets, entryID{l.From, l.To, *c.Vine})
 		if l.Msg == "resolve" {
 			r.targets = append(r.targets, entryID{l.From, l.To, *l.ID})
@@ -220,20 +213,16 @@ func (x *Log) latest(is func(*ownRecord) bool) *ownRecord {
 	return nil
 }
 
-func (x *Log) withNonce(nonce string) *ownRecord {
-	return x.latest(func(r *ownRecord) bool { return r.Nonce == nonce })
-}
-
 // open returns the record with a nonce, and begins one if the nonce is new. peer is the one that mentioned it. It returns nil if the nonce is
 // invalid.
 func (x *Log) open(nonce, peer string, now time.Time) *ownRecord {
 	if nonce == "" || len(nonce) > maxID {
 		return nil
 	}
-	r := x.withNonce(nonce)
+	r := x.byNonce[nonce]
 	if r == nil {
 		r = &ownRecord{record: record{Nonce: nonce, Began: now, Outcome: Open, teller: x.self}, peer: peer, isPartial: !x.isFull}
-		x.records = limit(append(x.records, r), MaxOwn, (*ownRecord).owner)
+		x.keep(r)
 	}
 	x.version++
 	r.version = x.version // The caller changes it.

@@ -82,7 +82,9 @@ func readRecord(text []byte, teller string, ahead time.Duration) (*record, error
 func trimmed(e trace.Event, nonce string) trace.Event {
 	l := &e.Line
 	for _, text := range []*string{&l.Msg, &l.Which, &l.Context, &l.ResultsTo, &l.Embargo, &l.Method, &l.Interface, &l.Error} {
-		*text = format.Cut(*text)
+		if *text != "" {
+			*text = format.Cut(*text)
+		}
 	}
 	if l.Nonce != nonce {
 		l.Nonce = ""
