@@ -19,19 +19,19 @@ func (r *Ref) Resolve(ctx context.Context) error {
 		return r.err
 	}
 	if d := r.promisedBy.Load(); d != nil {
-		if _, ok := awaitPromise(ctx, r, d.resolved); !ok {
+		if !awaitPromise(ctx, r, d.resolved) {
 			return fault.CallerError(ctx)
 		}
 	}
 	if r.object() != nil && !r.isReleased() && (r.own != nil || r.detours.Load() == 0) {
 		return nil
 	}
-	e, w := r.engineFor(ctx), &waiter{of: r, done: make(chan error, 1)}
+	e, w := r.engineFor(ctx), &waiter{of: r, done: make(chan struct{}, 1)}
 	r.enterLoop()
-	e.Loop.Do(turns.Func(w.check))
-	if err, ok := awaitPromise(ctx, r, w.done); ok {
-		if err == nil || !isPastDeadline(ctx) || ctx.Done() == nil {
-			return err
+	e.Loop.Do(w)
+	if awaitPromise(ctx, r, w.done) {
+		if w.err == nil || !isPastDeadline(ctx) || ctx.Done() == nil {
+			return w.err
 		}
 		<-ctx.Done() // The callee may have noticed the deadline first. As with a call, the caller gets the error of its own context.
 	}
@@ -45,28 +45,32 @@ func (r *Ref) Resolve(ctx context.Context) error {
 }
 
 // awaitPromise receives from a channel that tells about the promise r. ok is false if ctx ends first.
-func awaitPromise[T any](ctx context.Context, r *Ref, ready <-chan T) (x T, ok bool) {
+func awaitPromise(ctx context.Context, r *Ref, ready <-chan struct{}) (ok bool) {
 	select {
-	case x = <-ready:
-		return x, true
+	case <-ready:
+		return true
 	default:
 	}
 	waitFor(ctx, (*promised)(r), func() {
 		select {
-		case x = <-ready:
+		case <-ready:
 			ok = true
 		case <-ctx.Done():
 		}
 	})
-	return x, ok
+	return ok
 }
 
 // A waiter waits until a promise resolves.
 type waiter struct {
 	of      *Ref
 	promise *graph.Reference // nil unless w waits; belongs to the loop
-	done    chan error
+	done    chan struct{}    // gets a value when err is set
+	err     error
 }
+
+// Handle implements turns.Event.
+func (w *waiter) Handle() { w.check() }
 
 // Moved implements graph.Watcher.
 func (w *waiter) Moved(*graph.Reference) { w.check() }
@@ -92,7 +96,8 @@ func (w *waiter) check() {
 	if promise, ok := w.of.destination().(*graph.Reference); ok && !promise.IsRefused {
 		err = fault.MayHaveRun(err) // A method may have run, and returned the result of a refused call.
 	}
-	w.done <- err
+	w.err = err
+	w.done <- struct{}{}
 }
 
 func (w *waiter) end() {

@@ -37,6 +37,7 @@ func (s *Session) receiveReturn(msg *rpc.Message) error {
 		q.failed = cmp.Or(msg.Exception, errCanceled)
 	case q.bypassFor != nil && q.state == questionOpen && closes:
 		q.lose(cmp.Or(msg.Exception, errHere))
+	case q.response == nil && msg.Returns == rpc.Results && len(msg.Payload.Caps) == 0: // as for a Provide
 	default:
 		q.delayFinish(msg)
 		s.returnTo(q.detach(), msg)
