@@ -4,6 +4,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -64,6 +66,39 @@ func referenceOf(h session.Held) Reference {
 		r.Object = actor.Name()
 	}
 	return r
+}
+
+// eachReference implements parts.Parts.EachReference.
+func (v *Vat) eachReference(f func(parts.Reference) (goesOn bool)) {
+	v.eachHeld(func(h session.Held) bool {
+		var grant *capability.Grant
+		h.Object, grant = behindRelays(h.Object)
+		r := referenceOf(h)
+		named := parts.Reference{Holder: string(r.Holder), Host: string(r.Host), Introducer: string(r.Introducer), Object: r.Object, Method: r.Method}
+		if grant != nil {
+			named.Object, named.Grant = grant.Actor, grant.Name
+		}
+		return f(named)
+	})
+}
+
+// behindRelays follows relays from o, which may be nil, to a grant's relay or to the last object in this vat. It runs in a turn.
+func behindRelays(o *session.Object) (*session.Object, *capability.Grant) {
+	for i := 0; o != nil && i < session.MaxRelays; i++ {
+		relay, isRelay := o.Host.(*relayHost)
+		if !isRelay || relay.to == nil {
+			break
+		}
+		if grant, isGrant := relay.cfg.Context.(*capability.Grant); isGrant {
+			return o, grant
+		}
+		next, isLocal := session.Behind(relay.to, nil).(*session.Object)
+		if !isLocal {
+			break
+		}
+		o = next
+	}
+	return o, nil
 }
 
 // RelayHolders returns the peers whose references go through each relay of v.

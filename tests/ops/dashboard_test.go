@@ -69,13 +69,13 @@ func withDashboard(c *vatwork.Config) { c.HTTP = "127.0.0.1:8080" }
 
 var tag = regexp.MustCompile(`(?s)<svg.*?</svg>|<[^>]*>`)
 
-// openObjects keeps a simulated node's view of durable objects open. It returns a function that fails the test unless the view
+// openView keeps a view of a simulated node's dashboard open. It returns a function that fails the test unless the view
 // matches some patterns.
-func openObjects(t *testing.T, node *vatwork.Node) (want func(patterns ...string)) {
+func openView(t *testing.T, node *vatwork.Node, portAndPath string) (want func(patterns ...string)) {
 	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		return machine.Dial(ctx, node.Logger(), network, address)
 	}}}
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:8080/objects", nil)
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+portAndPath, nil)
 	check(t, err)
 	request.Header.Set("Accept", "text/event-stream")
 	response, err := client.Do(request)
@@ -107,7 +107,7 @@ func openObjects(t *testing.T, node *vatwork.Node) (want func(patterns ...string
 func TestDashboardFollowsObjects(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		front := sim.Start("front", withDashboard)
-		want := openObjects(t, front)
+		want := openView(t, front, "8080/objects")
 		after := func(d time.Duration, patterns ...string) { t.Helper(); time.Sleep(d); want(patterns...) }
 		after(time.Second, "No node serves durable objects")
 
@@ -121,7 +121,7 @@ func TestDashboardFollowsObjects(t *testing.T) {
 			_, err := saved.Serve(ctx, node, saved.ServeOptions{}, idle.kind("filed"))
 			return err
 		}, func(c *vatwork.Config) { c.HideActivity = true })
-		after(5*time.Second, `Kinds order tenant .* a up 128 0 of 100.000 – – b up 128 0`, "Kind filed .* shy says nothing about itself",
+		after(5*time.Second, `Kinds order tenant .* a up 128 0 of 100.000 – – b up 128 0`, "Kind filed .* shy says nothing about itself unknown",
 			"Stuck messages Those of shy are not all known")
 		check(t, sim.Node("shy").Close())
 		after(5*time.Second, "No message has failed", "No reminder is")
@@ -213,7 +213,7 @@ func TestDashboardCostIsConstant(t *testing.T) {
 			time.Sleep(time.Second)
 			db.statements.Store(0)
 			db.rows.Store(0)
-			want := openObjects(t, node)
+			want := openView(t, node, "8080/objects")
 			time.Sleep(10 * time.Second)
 			const queues = 2 * database.Slots // Each is searched once for reminders that have failed at another node.
 			if statements, rows := db.statements.Swap(0), db.rows.Load(); statements > queues || rows > queues {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"capnproto.org/go/capnp/v3"
@@ -16,7 +17,7 @@ import (
 type actorsData struct {
 	At        string // the id of the subtree, or the beginning of ids; "" for the whole vat
 	CanAct    bool   // see Page.canAct
-	Calls     []vat.RunningCall
+	Calls     []*callRow
 	MoreCalls int
 	Tree      treeRow
 	IsUnknown bool // no actor matches At
@@ -46,14 +47,19 @@ func withoutFiles(text string) string { return schemaFile.ReplaceAllString(text,
 func isActor(name string) bool { return strings.HasPrefix(name, "object/") }
 
 const (
+	maxCalls    = 5000 // that are read; each takes a turn of the vat
 	maxCallRows = 25
 	treeWidth   = 25
 )
 
 func (p *Page) actorsView(r *http.Request) any {
 	d := &actorsData{At: strings.TrimSpace(r.FormValue("at")), CanAct: p.canAct()}
-	d.Calls, d.MoreCalls = p.vat.RunningCalls(func(m capnp.Method) bool { return !p.cfg.IsOwn(m) }, maxCallRows)
+	calls, unread := p.vat.RunningCalls(func(m capnp.Method) bool { return !p.cfg.IsOwn(m) }, maxCalls)
+	d.Calls, d.MoreCalls = groupCalls(calls)
+	d.MoreCalls += unread
 	tree, err := p.vat.Subtree(d.At, treeWidth)
+	// Sessions come last, or a crowd's would push the program's actors off the screen.
+	slices.SortStableFunc(tree.Children, func(a, b vat.Node) int { return btoi(a.Kind == "session") - btoi(b.Kind == "session") })
 	d.Tree, d.IsUnknown = treeRow{tree, d}, err != nil
 	return d
 }

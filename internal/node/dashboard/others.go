@@ -170,6 +170,7 @@ func (s *sampler) askViews(ctx context.Context, id transport.VatID, t *memberInf
 	t.references, t.hasMore = make([]reference, len(references)), hasMore || more > 0
 	for i, r := range references {
 		r.Holder, r.Introducer, r.Object = format.Cut(r.Holder), format.Cut(r.Introducer), format.Cut(r.Object)
+		r.Grant = format.Cut(r.Grant)
 		t.references[i] = reference{r, id}
 	}
 	return nil

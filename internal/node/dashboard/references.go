@@ -8,9 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
+	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/vat"
 )
 
 // referencesData is the data of the references page.
@@ -24,6 +25,11 @@ type referencesData struct {
 	Unasked          int      // members
 }
 
+// HasGrants reports whether the table needs a column for grants.
+func (d referencesData) HasGrants() bool {
+	return slices.ContainsFunc(d.Held, func(h held) bool { return h.Grant != "" })
+}
+
 // A reference is an object, or several of one vat, that another vat can call.
 type reference struct {
 	insightapi.Reference
@@ -34,7 +40,9 @@ type reference struct {
 type held struct {
 	Holder, Host, Object string
 	By                   string // who handed it over; "" if nobody did
+	Grant                string // "" if it leads through none
 	Times                uint32
+	isNamed              bool
 }
 
 // A picture has the holders on the left, and their objects on the right, each at a height.
@@ -61,7 +69,9 @@ const (
 func (p *Page) referencesView(r *http.Request) any {
 	d := referencesData{Search: strings.TrimSpace(r.FormValue("find")), Selected: r.FormValue("of"), Unasked: p.unasked()}
 	p.viewers.search(d.Search)
-	isWanted := func(x held) bool { return d.Search == "" || strings.Contains(x.Holder+"\x00"+x.Object, d.Search) }
+	isWanted := func(x held) bool {
+		return d.Search == "" || strings.Contains(x.Holder+"\x00"+x.Object+"\x00"+x.Grant, d.Search)
+	}
 	called := p.labels()
 	answers := p.latest().answers
 	all, hasMore := p.ownReferences(func(x reference) bool {
@@ -81,7 +91,9 @@ func (p *Page) referencesView(r *http.Request) any {
 		}
 	}
 	slices.SortFunc(d.Held, func(a, b held) int {
-		return cmp.Or(cmp.Compare(a.Object, b.Object), cmp.Compare(a.Holder, b.Holder), cmp.Compare(a.By, b.By))
+		// Named objects come first, or a crowd's callbacks would fill the table.
+		return cmp.Or(btoi(b.isNamed)-btoi(a.isNamed), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Grant, b.Grant),
+			cmp.Compare(a.Holder, b.Holder), cmp.Compare(a.By, b.By))
 	})
 	d.Picture = newPicture(d.Held, d.Selected)
 	if d.Selected != "" {
@@ -94,13 +106,20 @@ func (p *Page) referencesView(r *http.Request) any {
 // ownReferences returns the references that this vat knows by itself. Equal references are counted
 // together.
 func (p *Page) ownReferences(isWanted func(reference) bool) (all []reference, hasMore bool) {
-	found, hasMore := p.vat.References(func(x vat.Reference) bool {
-		return (x.Method.InterfaceID == 0 || !p.cfg.IsOwn(x.Method)) && isWanted(newReference(x))
-	}, maxReferences)
-	counts := map[reference]uint32{}
-	for _, x := range found {
-		counts[newReference(x)]++
-	}
+	counts, total := map[reference]uint32{}, 0
+	parts.Of(p.vat).EachReference(func(x parts.Reference) bool {
+		if x.Method.InterfaceID != 0 && p.cfg.IsOwn(x.Method) {
+			return true
+		}
+		if r := newReference(x); isWanted(r) {
+			hasMore = total == maxReferences
+			if !hasMore {
+				counts[r]++
+				total++
+			}
+		}
+		return !hasMore
+	})
 	for r, n := range counts {
 		r.Times = n
 		all = append(all, r)
@@ -108,19 +127,20 @@ func (p *Page) ownReferences(isWanted func(reference) bool) (all []reference, ha
 	return all, hasMore
 }
 
-func newReference(x vat.Reference) reference {
+func newReference(x parts.Reference) reference {
 	if x.Object == "" && x.Method.InterfaceName != "" {
 		x.Object = shortInterface(x.Method.InterfaceName)
 	}
-	if x.Holder.IsTwoParty() {
+	if transport.VatID(x.Holder).IsTwoParty() {
 		x.Holder = ""
 	}
-	return reference{insightapi.Reference{Holder: string(x.Holder), Introducer: string(x.Introducer), Object: x.Object}, x.Host}
+	r := insightapi.Reference{Holder: x.Holder, Introducer: x.Introducer, Object: x.Object, Grant: format.Quoted([]byte(x.Grant))}
+	return reference{r, transport.VatID(x.Host)}
 }
 
 // held returns r as the page shows it.
 func (p *Page) held(r reference, l labels) held {
-	h := held{Holder: p.called(transport.VatID(r.Holder)), Host: p.called(r.Host), Times: r.Times}
+	h := held{Holder: p.called(transport.VatID(r.Holder)), Host: p.called(r.Host), Grant: r.Grant, Times: r.Times, isNamed: r.Object != ""}
 	if r.Introducer != "" {
 		h.By = p.called(transport.VatID(r.Introducer))
 	}
@@ -135,21 +155,35 @@ func (p *Page) held(r reference, l labels) held {
 	return h
 }
 
-// newPicture returns a picture of the most widely held objects, and the selected one.
+// newPicture returns a picture of the most widely held objects, and the selected one. A grant's holders appear under its name.
 func newPicture(all []held, selected string) picture {
-	holders := map[string]int{}
-	for _, h := range all {
-		holders[h.Object]++
+	all = slices.Clone(all)
+	holders, isNamed := map[string][]string{}, map[string]bool{}
+	for i, h := range all {
+		all[i].Holder = cmp.Or(h.Grant, h.Holder)
+		holders[h.Object] = append(holders[h.Object], all[i].Holder)
+		if h.isNamed {
+			isNamed[h.Object] = true
+		}
 	}
 	objects := slices.SortedFunc(maps.Keys(holders), func(a, b string) int {
-		return cmp.Or(-cmp.Compare(btoi(a == selected), btoi(b == selected)), cmp.Compare(holders[b], holders[a]), cmp.Compare(a, b))
+		return cmp.Or(-cmp.Compare(btoi(a == selected), btoi(b == selected)), len(holders[b])-len(holders[a]), cmp.Compare(a, b))
 	})
-	objects, more := first(objects, maxBoxes)
+	if len(objects) > maxBoxes && len(isNamed) > 0 {
+		objects = slices.DeleteFunc(objects, func(object string) bool { return !isNamed[object] && object != selected })
+	}
+	objects, _ = first(objects, maxBoxes)
+	more := len(holders) - len(objects)
 	slices.Sort(objects)
 	var left []string
-	for _, h := range all {
-		if slices.Contains(objects, h.Object) && !slices.Contains(left, h.Holder) && len(left) < maxBoxes {
-			left = append(left, h.Holder)
+	for _, n := range []int{1, len(all)} { // Every object gets one holder before a crowd takes the other places.
+		for _, object := range objects {
+			some, _ := first(holders[object], n)
+			for _, holder := range some {
+				if len(left) < maxBoxes && !slices.Contains(left, holder) {
+					left = append(left, holder)
+				}
+			}
 		}
 	}
 	slices.Sort(left)
@@ -160,10 +194,13 @@ func newPicture(all []held, selected string) picture {
 	for i, name := range objects {
 		p.Right[name] = p.Height * (2*i + 1) / (2 * len(objects))
 	}
+	isDrawn := map[held]bool{} // Thousands of guests can share a grant.
 	for _, h := range all {
+		h.Times = 0
 		from, isLeft := p.Left[h.Holder]
 		to, isRight := p.Right[h.Object]
-		if isLeft && isRight {
+		if isLeft && isRight && !isDrawn[h] {
+			isDrawn[h] = true
 			p.Lines = append(p.Lines, curve{h, from, to})
 		}
 	}

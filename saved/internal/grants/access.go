@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
@@ -168,7 +169,10 @@ func (t *Table) Open(ctx context.Context, token storeapi.GrantToken, holder tran
 		return capnp.Client{}, err
 	}
 	root := a.chain[len(a.chain)-1]
-	g := &capability.Grant{Context: a, Object: token.ObjectID(), Name: string(root.Name), CheckGate: t.checkGate, Unused: a.release}
+	g := &capability.Grant{
+		Context: a, CheckGate: t.checkGate, Unused: a.release,
+		Object: token.ObjectID(), Name: string(root.Name), Actor: dormant.Path(token.Kind + "/" + a.key),
+	}
 	config := references.GrantRelayConfig(t.Vat, a.terms(),
 		func(ctx context.Context, terms storeapi.Terms) (string, error) {
 			return t.derive(ctx, token, holder, terms)

@@ -12,7 +12,7 @@ import (
 // Functions has the functions of templates.
 var Functions = template.FuncMap{
 	"ago": ago, "roughly": roughly, "took": took, "since": since, "rate": rate, "key": key, "count": count, "fit": Fit, "list": list, "cut": Cut,
-	"quoted": quoted,
+	"quoted": Quoted,
 }
 
 // maxText is the length to which texts of others are cut, such as errors.
@@ -31,8 +31,8 @@ func Cut(text string) string {
 	return text
 }
 
-// quoted shortens a name that may have any bytes. If a browser would hide or reorder some of them, it is quoted as in Go.
-func quoted(name []byte) string {
+// Quoted shortens a name that may have any bytes. If a browser would hide or reorder some of them, it is quoted as in Go.
+func Quoted(name []byte) string {
 	text := string(name)
 	if q := strconv.Quote(text); q[1:len(q)-1] != text || strings.TrimSpace(text) != text {
 		text = q

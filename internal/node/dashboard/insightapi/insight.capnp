@@ -41,6 +41,7 @@ struct Reference {
   introducer @1 :Text;      # the id of the vat that has handed the reference over. Empty: the node has given it
   object @2 :Text;          # a name
   times @3 :UInt32;         # how many there are of the same kind
+  grant @4 :Text;           # the name of the durable object's grant that it leads through, or empty
 }
 
 struct ObjectStatus {

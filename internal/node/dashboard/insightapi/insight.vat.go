@@ -170,15 +170,18 @@ type Reference struct {
 	Object string
 	// how many there are of the same kind
 	Times uint32
+	// the name of the durable object's grant that it leads through, or empty
+	Grant string
 }
 
-func (*Reference) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 3} }
+func (*Reference) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 4} }
 
 func (x *Reference) ReadCapnp(r ref.Reader) {
 	x.Holder = r.Text(0)
 	x.Introducer = r.Text(1)
 	x.Object = r.Text(2)
 	x.Times = r.Uint32(0)
+	x.Grant = r.Text(3)
 }
 
 func (x *Reference) WriteCapnp(w ref.Writer) {
@@ -186,6 +189,7 @@ func (x *Reference) WriteCapnp(w ref.Writer) {
 	w.SetText(1, x.Introducer)
 	w.SetText(2, x.Object)
 	w.SetUint32(0, x.Times)
+	w.SetText(3, x.Grant)
 }
 
 // What a node knows about its durable objects. It is empty if the node serves none.
@@ -301,23 +305,24 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqsVm2IHVcZfp9z5n41+zXObUnUcFsTJFlLvmxpujTu3nWjTYztnnsTEkMCzt57du9k787dzMzdVGjYFoQifiGKqFWskIiCoilG80dpI0VEoSqCXxQVf6hU
-xUqUBGxH3pk7H5s2MWn669555jln3vd5n/c9Z8e4MWXsHP6VQULtLhTD92w9/czZl/50gVAmYW2UnuWIw9Y5cR+J8Ik99UdffPO7LpA5IjMiwfq5fNq6XZaI
-3mnKEqzv899wfscvf3968eAvyLwDRAa//Y3cBTLCJ174xGN406Nn4zcFwa8+YkyAYL0gTxHCTcf/cXd908WXSd2BdK2xiwkfNyYJ4fOful9/79C580wQRAUw
-41wh3sL4FiE8MjNbOjB+5qu5rz9bmOavjz914nevnF796WDzeK1d3M9rnyvw5y+tf37f6uXL+bUni+O89qMvHnjoR8d/8utB5NHSZ4tRYP0iB/a+tzzQ3/Hl
-v/6M1AiMTKOIae0tP209V4zXHAYhPPZkceqVJx//G7ORY7N+Vr1y0aqX+d+e8p8J4Xt//FDls+/+5A+ZXMiRC0y5su631p4Kb31/5T5BCLccu3D5C58+9J+r
-A+FsrJ0jF60r65j973UhB+K4gfZcu1vY7vbaenvb9jtzPdtrb3dc31noBPayk/zd1rKX3WUiVQVyjrhrOsvd3DidpWZuaGShmxtOZJGZGxqr++JNV5va952e
-Gzb0vPa02yLo8OG5E7oVNAMatYO+HzaDfmvxcM8jLKoyRPiHd3xo09jq139AakygfifC8zMjb8d3d/yR1FsF6jPAEJGJo2GSA8llh4jRnfgXwgUn6PTntrWK
-vaXtK3Zwquctpr+JHq8pRy3SgyjZeBvVIk1SFYs3quLEIH2iWUCNyUKubZB0iXlyPwnTKSHrCyT+N4/zu0MliNTwSPxt7jtKwqyXIFNDI/Gvee80CXNrKfRj
-3X0imkLYsd12b35+8OQltZDan8JqLyqHP4VZIE0dSR616DmVoHyzEmxLItk8a3v2kp+TV16LWIuYb8Q3G9rvdwP4qiwNIgNE5tb9RGqLhJoRMIEqzwqzPkGk
-HpBQRwTy2mGEMCuBsawJCAxOzttOV7eT90Mk+O//Ta0xGQV0K7kltUz1VEaa2/AuIlWWUFWBmj0faA8VEqhcO7Jst1sWPd0qFX0oDWzvNJGaklDHBBLNP8DY
-QQn1QQFToMoD3zz+NiJ1REK1BVY93ep5bf8qkVdXtMdqJqmV3N4pFEigcANpvgEFSNpHxyWQkWjxq+HrMpd8uu78ucGPsrylbrDG00czT6eWnh5Y+kGxtuUz
-T6ezPPb0asf239/zNEACyIlpXDeWbhA3dZzZ0E2nNpg/mUTXJ43eok2TndLQ8/0zkfXPpB/w8YSx7JQjYOzaHss2rq212I0fG4PTMj421qdhfX6cSH1GQj2V
-lfdLHOrnJNSZXPd8hYlflFBfEzClqEISmWd54J2RUN8WMA1RhUFkfrNBpL4hoS4ImAVZRYHIPM/M70ioZwRGl7X2opYbIkw6/sPL2k2MMeprN8BtJHAbsbda
-2lnRbR6XKdbru+2DnkNYTidQR9teu77QY97VUwlJ/rX4unDz0g0uGLKl4yM30c5mnY5JqE5u3Gvul7aEWmbxRCzeEjM7EioQgIy1O8kDtSuhHhGY7PS67UwT
-jtHrtfvcU5lQsQmSx1rgLGmfb9wo57KtrAm5pW9+LAyuULXIopzwliRhq4IJoqYBieadyHK2Nkb4esbvgQDirK2dmCZq3s3wbmSuse6FR9S8h/Epxg1ExrH2
-RNvsZnyG8YKIvGPV0SBqTjF+gPGirKJIZO3DHFHzQcYPMl6S1ejOrLCfqDnLeJfxslFFmchyon06jH8YAndVUEWFyHo8wh9j/GMQmOydcrV39dEw6Xfs3IFR
-eu0DI2zbgT1n+5pqez2vlxXPbgXOik5pS/YjdUYIGdZ327rrrGgqebqdMbXv2wt67Y0hvQ/H0zX09JLjtrVH8K9NcvxZ2wscm9B91RgWa2of2IHsv64hE9+3
-pbfIxtmcdsrf2f9/kVCXcp3yEo+Ef0qo/+Y65QqPmUsSDWSd8jIf3JclmkbklqnYLeCqNbhoQ8gGTd6jY5FZjNgsw5EphhhfnzfL7VHxq6mnyzI2y0bsSjy9
-OTJF3H3DJDCcTSaPyzLARl17SScPJXtBZzcHv9F3XcclLCTKT57s675up/3Ld76+F5c5wbq2H7CLCKmPar7jtvSrriRijfzeIv0vAAD//0V1T08=
+eNqsVn+IHGcZfp/vm/1V9n6Msy2pGrY1QZJY8suGpkfj3Z4XbWJs79tNSAwJOLf73d3k9mYvM7OXFnpsAoFaTNVikWoVKySioGiK0fyjtJEiolAVwV8UFf9R
+qmIlSATbkXdmZ2YvbWJi+tfuPPN837zv8z7v+31b7zcmjG1DvzJIqJ25fPihjSsvnHvtTxcJRRLWWulZjjhonRf3kQgf31V77NV3fuAimcMyIxKsn8vnrdtl
+gej9pizA+j7/DWe3/vL3Kwv7f0HmHSAy+O1v5HaQET7+yqdO4h2PnYvf5AS/esIYA8F6RZ4ghOuO/v2e2rpLr5O6A+laYzsTnjTGCeHLT92vv3fg/AUmCKIc
+mHE+F29hfIsQHpqaLuzbdParA19/MTfJX9/03LHfvbHS+2l/83itnd/La1/K8ecvr3l5T+/KlcG1x/ObeO0nX9330I+O/uTX/cijpS/mo8C6eQ7sI+96oLv1
+y3/5GalhGJlGEdPaXXzeeikfrzkIQnjk2fzEG8+e+iuzMcDmT1orpUtWrcjsXcUqsz/844dKn/vgp3/I7NwAO8fsHeXfWo+WmN0t3ScI4YYjF6984bMH/nV1
+JNHei8OXrB1lZm8rh7y34wbac+12bovbaektLdufn+nYXmuL4/rO3HxgLznJ381Ne8ldIlIVYMASd09myZtrJ7PczDvrWejmnceyyMw767098aa9hvZ9p+OG
+dT2rPe02CTp8eOaYbgaNgEbsoOuHjaDbXDjY8QgLqggR/uF9j64b7X39B6RGBWp3IbwwNfxefHfrH0m9W6A2BZSJTBwOkxxILjlEjG7DPxHOOcF8d2ZzM99Z
+3LJsByc63kL6m+jxlnJUIz2Iko03UzXSJFUxf6MqjvXTJ5oG1KjMDfQNkjYxj+8lYToFZI2BpAHMo/zuQAEidTwSg5t7DpMwawXI1NFIDGzumCRhbiyEfqy7
+T0QTCOdtt9WZne0/eUktpPYn0OtE5fAnMA2kqSPJoxo9pxIUb1aCzUkk66dtz170B+SV1yJWI+bb8c269rvtAL4qSoPIAJG5cS+R2iChpgRMoMLDwqyNEakH
+JNQhgUHtMEyYlsBo1gQEBsdnbaetW8n7Mgn++z9Tq49HAd1KbkktUz2VkeY2tJ1IFSVURaBqzwbaQ4kESteOLNvtlkVPt0pFL6eB7Z4kUhMS6ohAovnHGNsv
+oT4uYApUeOKbR99DpA5JqJZAz9PNjtfyrxK5t6w9VjNJreB2TiBHArkbSPNtKEDSPjougYxEi18NXZe56NN1588NfpTlLbSDVZ4+nHk6tfRk39IPitUtn3k6
+neWxp3vztv/RjqcBEsCAmMZ1Y2kHcVPHmZVvOrX+/Mkkuj5p5BZtmuyUhj7YP2NZ/4z7AR9PGM1OOQJGr+2xbOPqaovd+LHRPy3jY2NNGtbnNxGppyXUc1l5
+v8ShPiOhzg50z1eY+EUJ9TUBU4oKJJF5jgfeWQn1bQHTEBUYROY360TqGxLqooCZkxXkiMwLzPyOhHpBYGRJay9quTJh3PEfXtJuYowRX7sBbiOB24i91dTO
+sm7xuEyxTtdt7fccwlI6gea17bVqcx3mXT2VkORfja8LNy9d/4Ihm5q1q6TarbBOj0io0wPj/hT3y0kJdYbFE7F4TzDztIT6jABkrN2TPFA/IaGeZu1krN1T
+DJ6RUM8IjM932q1MKA7c67S63GiZerEzksdq4Cxqn+/hKBKqc57tBgPr46RKq7Jq6pufHP1bVjVyMWuyIdHEKmGMqGFAonEXMlmstRG+hvF7IYBYGGsbJoka
+9zC8E5mxrB3wiBr3Mj7BuIFIH2tXtM1OxqcYz4nIXlYNdaLGBOP7GM/LCvJE1h7MEDUeZHw/4wVZie7VCnuJGtOMtxkvGhUUiSwn2mee8dMQuLuECkpE1qkI
+P8n4GQiMd0642rv69Bj35+2BM6Xw1mdK2LIDe8b2NVV3e14nK6XdDJxlndIW7UdqjBAyrOu2dNtZ1lTwdCtjat+35/TqS0V6ZY4HcOjpRcdtaY/gX5vk+NO2
+Fzg2of2mSS1W1T6wA9n9v+ZQfCWX3gIbZ33aTH/jFvmzhLo80Eyv8dT4h4T6z0Az/Zsn0WWJOrJmep3P9isSDSNyy0TsFnDV6ly0MrJZNOjR0cgsRmyWocgU
+ZcbXDJrl9qj4ldTTRRmbZS22J55eH5ki7sUhEhjKhpfHZeljI669qJOHgj2ns8uFX++6ruMS5hLlx493dVe3km4O+VrY9eIyJ1jb9gN2ESH1UdV33KZ+061F
+rJLfW6D/BgAA//9V0lPd
 `
