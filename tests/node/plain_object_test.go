@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/nodetest"
@@ -64,5 +65,54 @@ func TestPlainObjectWithRemoteReference(t *testing.T) {
 
 		noError(t, app.Close())
 		want("after its vat has closed", used.Subscribe(ctx, vatwork.Find[api.Receiver](sim.Start("next"), "printer")))
+	})
+}
+
+// TestPlainObjectWithLocalResult passes a plain object a result that leads to this process. A stop doesn't wait for that object.
+func TestPlainObjectWithLocalResult(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, app := t.Context(), sim.Start("app")
+		get := func(context.Context, string) (api.Receiver, error) { return api.NewReceiver(new(hearer)), nil }
+		noError(t, vatwork.Publish(ctx, app, "front", api.FrontFunc(get)))
+		result := vatwork.Find[api.Front](app, "front").Get(ctx, "")
+		noError(t, result.Resolve(ctx))
+		job := api.NewReceiver(seat{subscribe: func(context.Context, api.Receiver) error {
+			<-ctx.Done()
+			return nil
+		}})
+		go job.Subscribe(ctx, result)
+		time.Sleep(time.Second)
+		noError(t, app.Close())
+	})
+}
+
+// A checkedUpload refuses the chunk 0, and tells its subscriber when it is complete.
+type checkedUpload struct{ api.ReceiverServer }
+
+func (checkedUpload) Stream(_ context.Context, chunk uint32, _ api.Sender) error {
+	if time.Sleep(time.Second); chunk == 0 {
+		return vat.Forbidden
+	}
+	return nil
+}
+
+func (checkedUpload) Subscribe(ctx context.Context, to api.Receiver) error {
+	return to.Tell(ctx, 0, api.Sender{})
+}
+
+// TestPlainObjectKeepsItsStream passes a remote reference in the call after a stream. That call runs only if no chunk has failed.
+func TestPlainObjectKeepsItsStream(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, host, app := t.Context(), sim.Start("host"), sim.Start("app")
+		printer, printed := slowReceiver(t, 0)
+		noError(t, vatwork.Publish(ctx, host, "printer", printer))
+		for chunk, want := range []error{vat.Forbidden, nil} {
+			upload := api.NewReceiver(checkedUpload{})
+			noError(t, upload.Stream(ctx, uint32(chunk), api.Sender{}))
+			err := upload.Subscribe(ctx, vatwork.Find[api.Receiver](app, "printer"))
+			if hasRun := printed.Swap(0) > 0; !errors.Is(err, want) || hasRun != (want == nil) {
+				t.Errorf("the call after chunk %d returns %v, want %v; has run: %t", chunk, err, want, hasRun)
+			}
+		}
 	})
 }
