@@ -111,18 +111,22 @@ func (x *Instance) end(sparesMethods bool) {
 			endCleanup = queue.BeginCleanup()
 		}
 	}
+	var awaitTurn func() // waits for a method that is still running and hasn't called Go
 	if scope != nil {
 		scope.cancel(e.cause)
 		switch {
 		case idle == nil:
 		case !sparesMethods:
-			x.endMethods(scope, idle)
+			if hadTurn := x.endMethods(scope, idle); hadTurn {
+				awaitTurn = func() { <-idle }
+			}
 		case awaitsSpared:
 			await(idle, min(limit, spareLimit))
+			awaitTurn = func() { x.awaitSparedTurn(idle) }
 		}
 		scope.stopChildren(e.cause)
 	}
-	endCleanup(x.shutDown(scope, limit))
+	endCleanup(x.shutDown(scope, limit, awaitTurn))
 
 	h.mu.Lock()
 	e.steps.End()
@@ -134,13 +138,17 @@ func (x *Instance) end(sparesMethods bool) {
 }
 
 // shutDown is step 4 of end. overdue is closed when the methods and Shutdown have returned, and is nil if they have.
-func (x *Instance) shutDown(scope *Scope, limit time.Duration) (overdue <-chan struct{}) {
+//
+// A lazy actor's Shutdown doesn't wait for methods that have called Go, which may run until it does. It only waits for
+// awaitTurn, which may be nil, because any other method relies on having the state to itself.
+func (x *Instance) shutDown(scope *Scope, limit time.Duration, awaitTurn func()) (overdue <-chan struct{}) {
 	h := x.host
 	h.mu.Lock()
 	shutdown := x.takeShutdownLocked()
 	if h.isLazy && h.state != stopping { // Its successor reads the state that it has stored.
-		if shutdown == nil {
-			shutdown, x.shutdown = x.shutdown, nil
+		if x.shutdown != nil && scope.activated != nil {
+			a := scope.activated.Activation
+			shutdown, x.shutdown = func() { a.ShutdownAfter(awaitTurn) }, nil
 		}
 		limit = lazyShutdownLimit
 	}
@@ -160,18 +168,31 @@ func (x *Instance) shutDown(scope *Scope, limit time.Duration) (overdue <-chan s
 
 const spareLimit = time.Second // how long a vat.Spawn restart delays Shutdown for methods that have called Go; beyond: Shutdown runs when they have returned
 
+// awaitSparedTurn waits until all methods that still run have called Go. Those may never return, so it can't just wait for idle.
+func (x *Instance) awaitSparedTurn(idle <-chan struct{}) {
+	queue, isOfVat := x.host.Queue().(vatQueue)
+	for isOfVat && queue.HasTurn(x) {
+		if await(idle, spareLimit) {
+			return
+		}
+	}
+}
+
 // endMethods cancels the running methods, and waits until idle is closed. Their callers get an error if that takes too long.
-func (x *Instance) endMethods(scope *Scope, idle <-chan struct{}) {
+// It reports whether it has given up on one that hadn't called Go.
+func (x *Instance) endMethods(scope *Scope, idle <-chan struct{}) (hadTurn bool) {
 	queue, isOfVat := x.host.Queue().(vatQueue)
 	if isOfVat {
 		queue.Interrupt(x, x.Err())
 		if queue.AwaitsStop() {
-			return
+			return false
 		}
 	}
 	if !scope.await(idle, x.host.settings.policy.StopTimeout, "a method of its last instance") && isOfVat {
+		hadTurn = queue.HasTurn(x)
 		queue.Abandon(x, &exc.Exception{Type: exc.Disconnected, Cause: x.Err()})
 	}
+	return hadTurn
 }
 
 // takeShutdownLocked returns the instance's shutdown function once, when nothing runs on the instance any more. It also
