@@ -1,5 +1,5 @@
 import { RpcSession } from "capnweb"
-import { Source, failure } from "./reference.js"
+import { Source, failure, noteSent } from "./reference.js"
 
 // Times in milliseconds.
 const handshake = 10_000 // the longest time for a new connection
@@ -210,6 +210,7 @@ class Transport {
   }
 
   send(message) {
+    noteSent(message)
     if (this.#socket.readyState === WebSocket.OPEN) { // Or a browser complains.
       this.sent += message.length
       this.#socket.send(message)

@@ -263,6 +263,36 @@ withStore("live runs its function again for each connection", async ({ store, se
   assert.throws(() => live({}, x => x), TypeError)
 })
 
+withStore("live repeats a call that is refused after a reconnect, and none that may have run", async ({ t, server, reference, changes }) => {
+  const open = Store.prototype.open
+  const attempts = {}
+  const back = deferred()
+  t.mock.method(Store.prototype, "open", function (name) {
+    const attempt = attempts[name] = (attempts[name] ?? 0) + 1
+    if (attempt === 4 && name === "plan") {
+      back.resolve()
+    } else if (attempt > 1 || name === "first") {
+      throw Object.assign(new Error("full"), { code: "overloaded" }, name === "ran" ? {} : { errorCode: "not run" })
+    }
+    return open.call(this, name)
+  })
+  const file = live(reference, store => store.open("plan"))
+  const derived = live(file, file => file.dup())
+  live(reference, store => store.open("ran"))
+  live(reference, store => {
+    store.read("also")
+    return store.open("second")
+  })
+  await file.read()
+  server.cut()
+  await changes.reach(3)
+  live(reference, store => store.open("first"))
+  await back.promise
+  assert.equal(await file.read(), "text of plan")
+  assert.deepEqual(attempts, { plan: 4, ran: 2, second: 2, first: 1 })
+  assert.equal(await derived.read(), "text of plan")
+})
+
 withStore("a live reference can be an argument", async ({ store, reference }) => {
   const early = reference.ask(reference)
   assert.equal(await early, "text of asked")
