@@ -195,13 +195,14 @@ func (f *follower) question(ctx context.Context, node string, from []storeapi.Po
 	r := reply{node: node}
 	r.parts, r.err = f.events(ctx, node, from)
 	if _, isFinal := errors.AsType[*follow.Final](r.err); r.err != nil && !isFinal {
+		failed := time.Now()
 		if known.slots != nil {
 			clock.Sleep(ctx, lastPause/2)
 		}
 		patient, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		var err error
-		if r.owners, err = f.ask(patient, known, 0); err != nil {
+		if r.owners, err = f.askSince(patient, failed); err != nil {
 			r.err = err
 			clock.Sleep(ctx, lastPause/2)
 		}
