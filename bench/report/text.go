@@ -7,6 +7,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/vatwork/vatwork/bench/suite"
+	"github.com/vatwork/vatwork/bench/systems"
 )
 
 // Text writes one table for each bench, for a terminal. That of handoffs comes after its answer.
@@ -33,7 +34,7 @@ func Text(w io.Writer, rows []suite.Row) error {
 func handoffAnswer(rows []suite.Row) string {
 	measured := map[string]suite.Row{}
 	for _, r := range rows {
-		if r.Bench == "handoff" && r.Transport == "tls" && r.Error == "" {
+		if r.Bench == "handoff" && r.Transport == "tls" && r.Error == "" && r.System != systems.VatworkCluster.Name { // It has no proxied calls to compare with.
 			measured[r.Case+", "+r.Mode] = r
 		}
 	}

@@ -44,6 +44,9 @@ func setUpHandoff(ctx context.Context, s *benchRun) {
 	secure := s.trioOver(ctx, systems.Vatwork, systems.TLS)
 	s.addHandoffs(secure)
 	s.addPipelined(secure)
+	deployed := s.trioOver(ctx, systems.VatworkCluster, systems.TLS)
+	s.addHandoffs(deployed)
+	s.addPipelined(deployed)
 	proxied := s.trioOver(ctx, systems.VatworkProxied, systems.TLS)
 	s.addCallers(proxied.doing("proxied call", smallCall(s.given(ctx, proxied, wire.SourceHost))), 1)
 	for _, system := range append([]*systems.System{systems.VatworkCapnpGo}, trioSystems...) {

@@ -130,6 +130,8 @@ var (
 	GRPCMetrics = register(System{"grpc-metrics", grpcSystem{hasMetrics: true}.serve, grpcSystem{hasMetrics: true}.dial})
 	// VatworkNode is two nodes with metrics, of which one calls the other's object by name. Closing either checks its counts.
 	VatworkNode = register(System{"vatwork-node", serveNode, dialNode})
+	// VatworkCluster is like VatworkNode, for handoffs: the host, the broker and the caller are members of one cluster.
+	VatworkCluster = register(System{"vatwork-cluster", serveMember, dialMember})
 	// Raw sends frames back and forth over plain connections. No RPC system can be faster. Each open call has its own connection.
 	Raw = register(System{"raw", serveRaw, dialRaw})
 )

@@ -36,7 +36,7 @@ func wantNoError(t *testing.T, err error) {
 func TestCalls(t *testing.T) {
 	for name, s := range All {
 		for _, over := range []Transport{TCP, TLS, Unix} {
-			if s == VatworkWeb && over != TCP || (s == VatworkNode || s == VatworkBusy) && over != TLS {
+			if s == VatworkWeb && over != TCP || (s == VatworkNode || s == VatworkCluster || s == VatworkBusy) && over != TLS {
 				continue
 			}
 			t.Run(name+"/"+string(over), func(t *testing.T) {

@@ -22,6 +22,7 @@ func newProto(name string) system {
 		remote.NewRemote(s, remote.Configure("127.0.0.1", 0)).Start()
 	}
 	must(s.Root.SpawnNamed(actor.PropsFromFunc(protoAgency), "agency"))
+	must(s.Root.SpawnNamed(actor.PropsFromFunc(new(protoCourt).Receive), "court"))
 	return proto{s.Root, must(s.Root.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return new(protoFeed) }), "feed"))}
 }
 
@@ -321,6 +322,10 @@ func (s proto) subscribeOneWay(address string, subscribers int, each tally) func
 	}
 	s.ask(f, new(emptypb.Empty))
 	return func(value int64) { s.Send(f, wrapperspb.Int64(value)) }
+}
+
+func (s proto) subscribeEach(address string, subscribers int, each tally) func(int64) {
+	return s.subscribeOneWay(address, subscribers, each)
 }
 
 func (s proto) enlist(address string, receivers int, each tally) func(int64) {

@@ -311,6 +311,12 @@ func (s *vatwork) subscribeOneWay(address string, subscribers int, each tally) f
 	return func(value int64) { check(source.Publish(oneWay, value)) }
 }
 
+func (s *vatwork) subscribeEach(address string, subscribers int, each tally) func(int64) {
+	source := s.feedAt(address)
+	join(source, api.Feed.SubscribeOneWay, s.sinks(subscribers, each))
+	return func(value int64) { check(source.Publish(oneWay, value)) }
+}
+
 // join returns when all sinks have subscribed to f.
 func join(f api.Feed, subscribe func(api.Feed, context.Context, api.Sink) error, all []api.Sink) {
 	for _, sub := range all {

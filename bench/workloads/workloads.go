@@ -21,6 +21,8 @@ type system interface {
 	topic() (address string, publish func(int64))
 	subscribe(address string, subscribers, values int) // to the topic of this process if address is ""
 	subscribeOneWay(address string, subscribers int, each tally) (publish func(int64))
+	subscribeEach(address string, subscribers int, each tally) (publish func(int64)) // one-way, without a mirror
+	pingPong(address string, m match) (start func())
 	enlist(address string, receivers int, each tally) (sendAll func(int64))
 	coordinator(address string, jobs int64) (start func()) // with workers in this process if address is ""
 	passReference(n int)
@@ -77,6 +79,8 @@ func All(size int) []Workload {
 		broadcastOf(scaled(10_000), 20, inBurst, false), broadcastOf(scaled(10_000), 20, oneByOne, false),
 		broadcastOf(scaled(10_000), 20, inBurst, true), broadcastOf(scaled(10_000), 20, oneByOne, true),
 		fanOutOf(scaled(10_000), 20, inBurst), fanOutOf(scaled(10_000), 20, oneByOne),
+		unmirroredOf(scaled(10_000), 20),
+		pingPongOf(match{scaled(500), 200, false}), pingPongOf(match{scaled(500), 200, true}),
 		simple("a call that passes a reference", size, 1, size, func(s system) { s.passReference(size) }),
 		simple("a call that returns a reference", size, 1, size, func(s system) { s.returnReference(size) }),
 		jobsOf(size, false), jobsOf(10*size, false),
@@ -168,6 +172,12 @@ const (
 func broadcastOf(subscribers, values int, p pace, isRemote bool) Workload {
 	name := fmt.Sprintf("one-way topic with %s subscribers and %s, a delivery", withCommas(subscribers), p)
 	return deliveries(name, subscribers, values, p, isRemote, system.subscribeOneWay)
+}
+
+// unmirroredOf is like a remote broadcastOf, but each subscriber has its own subscription in the first process.
+func unmirroredOf(subscribers, values int) Workload {
+	name := fmt.Sprintf("one-way topic with %s subscribers and no mirror, a delivery", withCommas(subscribers))
+	return deliveries(name, subscribers, values, oneByOne, true, system.subscribeEach)
 }
 
 // fanOutOf sends each value to each actor of the second process, in a loop of one-way messages.

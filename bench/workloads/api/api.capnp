@@ -62,4 +62,10 @@ interface Host extends(Feed) {
   hire @0 (coordinator :Sink) -> (worker :Sink);
   enlist @1 (receiver :Sink) -> ();
   sendAll @2 (value :Int64) -> ();
+  pair @3 (player :Sink) -> (partner :Partner);
+}
+
+interface Partner {
+  ping @0 (player :Int64) -> ();
+  pingFrom @1 (player :Sink) -> ();
 }

@@ -606,6 +606,14 @@ func (x Host) SendAll(ctx context.Context, value int64) error {
 	return ref.Run(c)
 }
 
+func (x Host) Pair(ctx context.Context, player Sink) (partner Partner) {
+	c := ref.Begin(ctx, x.Ref, &host_pair, capnp.ObjectSize{PointerCount: 1}, 0)
+	c.Params().SetRef(0, player.Ref)
+	partner = Partner{Ref: c.Ref(0)}
+	c.Send()
+	return partner
+}
+
 func (x Host) Subscribe(ctx context.Context, subscriber Sink) error {
 	return Feed(x).Subscribe(ctx, subscriber)
 }
@@ -628,6 +636,7 @@ type HostServer interface {
 	Hire(ctx context.Context, coordinator Sink) (worker Sink, err error)
 	Enlist(ctx context.Context, receiver Sink) error
 	SendAll(ctx context.Context, value int64) error
+	Pair(ctx context.Context, player Sink) (partner Partner, err error)
 }
 
 // NewHost returns a reference to a new object, which runs its calls one at a time.
@@ -670,6 +679,68 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 			}
 			return s.SendAll(ctx, value)
 		}),
+		ref.Handle(&host_pair, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			p := c.Params()
+			player := Sink{Ref: p.Ref(0)}
+			if err := p.Err(); err != nil {
+				return err
+			}
+			partner, err := s.Pair(ctx, player)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, partner.Ref)
+			return r.Err()
+		}),
+	)
+}
+
+type Partner struct{ ref.Ref }
+
+func (x Partner) Ping(ctx context.Context, player int64) error {
+	c := ref.Begin(ctx, x.Ref, &partner_ping, capnp.ObjectSize{DataSize: 8}, 0)
+	c.Params().SetInt64(0, player)
+	return ref.Run(c)
+}
+
+func (x Partner) PingFrom(ctx context.Context, player Sink) error {
+	c := ref.Begin(ctx, x.Ref, &partner_pingFrom, capnp.ObjectSize{PointerCount: 1}, 0)
+	c.Params().SetRef(0, player.Ref)
+	return ref.Run(c)
+}
+
+// PartnerServer has the methods of an object.
+type PartnerServer interface {
+	Ping(ctx context.Context, player int64) error
+	PingFrom(ctx context.Context, player Sink) error
+}
+
+// NewPartner returns a reference to a new object, which runs its calls one at a time.
+func NewPartner(s PartnerServer) Partner {
+	return Partner{Ref: ref.New(PartnerMethods(nil, s), s)}
+}
+
+// PartnerMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func PartnerMethods(all []ref.Method, s PartnerServer) []ref.Method {
+	return append(all,
+		ref.Handle(&partner_ping, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			player := p.Int64(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Ping(ctx, player)
+		}),
+		ref.Handle(&partner_pingFrom, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			player := Sink{Ref: p.Ref(0)}
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.PingFrom(ctx, player)
+		}),
 	)
 }
 
@@ -698,6 +769,9 @@ var (
 	host_hire            = capnp.Method{InterfaceID: 0xc646530f2b9f914c, MethodID: 0, InterfaceName: "api.capnp:Host", MethodName: "hire"}
 	host_enlist          = capnp.Method{InterfaceID: 0xc646530f2b9f914c, MethodID: 1, InterfaceName: "api.capnp:Host", MethodName: "enlist"}
 	host_sendAll         = capnp.Method{InterfaceID: 0xc646530f2b9f914c, MethodID: 2, InterfaceName: "api.capnp:Host", MethodName: "sendAll"}
+	host_pair            = capnp.Method{InterfaceID: 0xc646530f2b9f914c, MethodID: 3, InterfaceName: "api.capnp:Host", MethodName: "pair"}
+	partner_ping         = capnp.Method{InterfaceID: 0x9d32d3d3db7266b2, MethodID: 0, InterfaceName: "api.capnp:Partner", MethodName: "ping"}
+	partner_pingFrom     = capnp.Method{InterfaceID: 0x9d32d3d3db7266b2, MethodID: 1, InterfaceName: "api.capnp:Partner", MethodName: "pingFrom"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -706,38 +780,41 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqcWX1wVNUVv2d34wLZ7Nu7NwsNDhNFoSbKagCrpOJu6ChGmzEbJwVbsPOy+0jesNm37HurkBFTtDQaxo8oWESoQvGrmo5KbdMPnKEVFRULY6kTLDViSwUn
-DqhUxcJ27nt7396X93Y38ofjknPu75x7vu45513mnhD1NFQtCiFX7MuKc3IjN1yy4MOW9ZsQeJCLtFS2kUcmvYvcuUU1+6X59111F8KT3AUmBGRDZT+5vNKL
-EGmo7CNr6K9c9qvz/vPz/320A8UwuBDyUOpE32EEZE3lbQhyoN63efjNE48ijCFPrvAdQ57cH3cMtSQf+fohepBRmvSDJysjCHJ9n6z+aOfzz53mDs7XDwqV
-wsjKfVMHberJvm2kwUcZZ/kWknb6K9e17orogdsO/hnFqpmUOU/4pgICcrOPipkfanioabT5CZ7hqG86ZdiiM+z/7d3f/sGKX47axM2v6iGHdHHDvj5SV0XF
-fXn8k1eH4I1nEBYAoQqg1BVVBxGQGVUUbOebb+Anz/nvuwZdv1R31WHkyVWvfjSYXXr4DEeQqw4iT+7SLdNCL4vT1nMEST9xqnV322bF9aJNr5eq+kk71YbE
-qvrIVl2vwSX4QP8vtj+bN7ah2Cz/KQRkaxV10+51Mw72Dw/9o2DtOXV+FyBP7sqrH3Jd/ZZ8hPeT5D+GgNT46ZXW+f62a8bj5G7OT6L/U+TJqecOxYV94gc2
-Be/1v0ja/bqC/oVkFf2Ve2HL6s9PbV76BcKTmfy1/klU/sr3f7XjJxuPvm+hBAF5zqy8a9r9baH3xsIf8j9ogJKsv4/s0eEr39vb8jAeGUKxoHn/OTEhSN28
-x08NcNS3cddLZO4IwkEmpl2YShUYqP/TBW2f7dyUP6uTNgiT6NFmgVrg1vNbLyOfCSM8wwED+x6dYa1wckMy9vgOmyXqAv1kj0BV3S30kVBAD6Ha5oEZG2ae
-trhqa4AmRihANX39td4vHj/0s3c4g28J0MS4I1vjf/hfs983CMbBQwHqqXsDVI2TM1cMVUbv38IdHA5QT71yw+LN92z553abfhV4E9lLtSJ7AgvJCV2/twfi
-h5tDq59FmLDLng4E9UiB9a5Ta18Y5CiAdRPWjuyF7S//ZtgmYBbuISd1AScCC0kNpgKm75Cn9vgym1FMMANOxJ/S+2N6jckPnLenecmxp7mMWIpPIU9u/5FA
-1zv7bjxpv0awh7RQ7DnN2AvkhC5mNrk/MuXInuNcqs6ZH3RRr43qcjrnbly53pfeXpAzZ15QD8mebd17lwz99GtOg3lBmpMr7uiZ8vqk/ud51VcFqQfqghRy
-38WLe3+9ed2rvMydwdlUZrfOULdpdPvp56Z8zsncFWykMl8Z7DssDTSd5KGBUKu8pJ+84sp39x27YGAtp9PpILXKmt89evu2mqENNqu0kH4yGqSMR4N9ZB6h
-RvnsqcRq4caFZ/gQWkto7M0jVMquj69eUz14y4dcCK0hNPZaJu+fNnTRVzxhNaEmOZ6uGPXf/lQfj/h7Qk3SrSM+cd4dexf1HX3Apt4oeZEMUqXIM2Qh2U+m
-IJQ7te2rH711/PKnuFrwb6K7ZGDR4uHd++EdC0WPyu8PPHaxcNO1r9qfi+oeMqwLOEBeIy3VVMBI38wvL8kE1vL1e2s1rd+xaqrtj1cdGZq+7u0PePqhamqf
-AZ1+1V+/M/nvM5d8zNOnheht91L6mSfX/cUbSjxW8FFNiCbgLU8vhu9u/MObvHPbQ9S5E0MUdvDczKHJ/jsf5JwbC1Hn3qZklicVMeFSLxXTMv0vHBfTqTSK
-zQXgHnKxkXs2l7Zxj9rSeu4lubmRq9rtHWaFbV/A1bBYI1cwWq7nkrulnsvB5nou9K5p5Bzd1ME5pak+ctPyVSlJy10rdygpMR5HIAutkpSJLBJlTcrkWrvk
-pKIqaeTtkjK9TfG4kk1pkQXZZcsoMaMksnEpgxASbpJTy4VrJSkRuU5JJqRM7nuKkknIKRF5NSUjXKeoWo5ZCEG6qPEa8xq1AsQmuCu4JgdYN4MbpiMXnuEF
-MPsYYA0LrqG0Kq83k01FwSsmElFoBTBFQ7rRwEfIVMEzVgWDI5zJpi5sFTNiN6ixCW4PQh5ACNfNRih2oRtil7kAA+iNC55Vj1DsIjfE5rqgdpmcUTWoQC6o
-QCCoco/E/mGq4RorxCt2q+NSqE1Ss0m3phaBapNUIZvUymOJiYR5OY95uarpCMUmuCFW7QKvmu0uoXgeYFyKU94SiufJVsXdY7FYiIJMY8OjxwbrMIF1khgv
-QC5c4e2NK93prCbZvG+geONx2ZRUUUySHM6jGJZSEeJNFSyYClI2Q7mLwbg5e41Dsm42zeqk2QXJtbeKyaw0PukUysub2JZ7euoXMo811MA6Z9xQzzKP9czA
-emRcU69nnpCWU51RENIK/R9vfRRJN1IBxcOFUsP0vKPBGwvXjqhSKiFlABeKKQLA1kC1orlLxWmBldnbGchmwiJICncFO5IyfpWUkiopTirZK6pRywt+ZQMJ
-sMEDNzQyv7KJA9howfwa6cqmOjOroiAklJQ9rwwZpaqqwRE2YC5sFQVqHr6wdhRqKKurDbSuXuKG2JUuyKX5twhw4bU0XC+okqg5FSyr4Ijhl/Hq2SbVqnpd
-YgwT7Bw6A2KARfCo1ZjX+aiuL0R1uRvkIYRx6a8zm8FRBMy8XdGqyxoAavNC3WUTI7ABEePpet31SqJmiw0Do1ZJd5VM/rykLikTlkTNdBRX08aymCnGQCeW
-A2XOKscBJUyS74JQIaHYhAtskMUN1yMXrqMJxSZYYJMqnkafKOzNaRkxpS7T26co9CaktKLKduMZ0kAr/mjk9QkzPGYWPremFpoWs2dpLOSbW1MAs47TSKeI
-2E1RnZ4WZ4GgfgMVmR9QSVyzZygaNOxI3nosaIo9G+XvxIBsoVVRTjS7Ei97QUF2b4eYFFNxaTzCbTFor+lGC8691fnNBbANBdcls90EsCUEq+nedFaLgqCJ
-y+0F3RBQqqAbHOF0VnNqk68vV80LwwPgwlCTr+WyJjk2n1aZpZtPjtep+bSSy3TNeWZqKaciTi/rc0PsWy7IxZWUmu1mFzMHNHt/YsUsU9V5ZqeqbqWXreqm
-8Qs1ne2WgK2SzF467yp7Xdf/7uaK+sRigsJ5DJZX5ThKFRPbCcdi4szlLtn+0iG2YBC2CwO29DINkpHiknyrZG9vKUCJaUhOLQ/nz7Lw/WZ9vWssSG2ZZsbC
-bYZ5Mbi2iGQNHLuJ6IhPTRTQTcT2eMD2dXhFG3JhmVYdtqgDtpjDS2cjF455wWXu4oDt3PA1dyIXnu8Ft7lsA7ZVww0L9EqWU7MdajwjdyCQolCrl8womH8F
-6caUtEhcRR/TdLYjKatddgdR9Ytbi1LDDM+0Lu+iH3KJbqrj1tvRYpk+wY5r5ECxhnEMt+kUfrgbw2ImQOmr6SYzE4yLAiu1dFnleFlK8RbqcLKQV8qoTsFs
-xbLW4IrSdjGc7ZRGZ+EjdzH0Mfk1Pp1seVYM3pZvzsbOR/NZlwwrSLmSYeF2KhlWhrIlI78QLLQqbM8NbKHNtSpslQ1sdW0u9FRJi4K3U7J3yAZ+qeA3OMKq
-pDntvPgGsUvnBFxYn9rfbSta6WTheJ16ECu5TA+SZ+6UHFPYSh2XVp2ScwqfpUE6nW5haz3YXtirKdxAyT4uAPuWYA6U+iI35gHgkhfx7jcAa1OippSYLplY
-Tcnoi1KH6XIsS/npcuwJ+3TpzFGqs9dX5dQwPt0w7KMIsK8fOEZ792tosrAPHoDYp415jciFZ9EXln3VAPb5Ap9PX9GQV+iSM1IUIlIqKataFHpVKZVoSibz
-Rja/IXBGpg+nvsAvEVCqFqbAjou7Dkt3zH0WKN0fW0HdpQOasTrtS/l4phDSuAWX3/fpvIYtyw0G+S6r/GBgxSwzGPDMToOBlV6rZstfJx8RZ/3eWEHKvTcW
-bqf3xsqQf2/+HwAA//99tFdi
+eNqcWXtwFFXWv2dm4vBI0rnTk+QLViqKwidRogH5pPKJGfgKEPwoM6FYYBe0OjMN6SKZmXT3KEkZs6hsBNZHBFzk4YMFldVsKay7YXdxi1VcX7hQLFrgsgZc
+UbCw8JFVcKG37u253bfTPTORP6g0c8/9nXPP655z7g3fD4sEaov+VI58c8NQcJnRf9t10z6es24jggDyiQ8VNor7R36K/Mb8ioPylIdvvh/hEX6bCIF4uHC1
+mC4MIiS2FXaLe8mXkT53xae/+Pdnu1AUgw+hAFmdVXQCgbi38G4EBmgPbz7yzpebEMaQWZ5edBoFjD/s6pvT8sT3a8lGtrKCbpxUVI/A6P6i87M9L714gdvY
+STcKI4X+5QdG9brE21G0VWwrIoStRTPF9eTLaF5zU+Tw3Uf/jKJhxmXiJ0WjAIH4BGUzpbR27dQzs7bzBOOKRxOCY5Tg4G8f/O8ftf3yjItdZ3GHWFlM2FUU
+d4sK+TK+O/vFG33w9g6EBUCoAMjqy8VHEYhyMQHb887b+NnL/vWBuU4P1Vt8AgWMcOemUHrxiYvcwo7ioyhgXL+lsvRVqXIdt7Cd7jjfsK9xc9K30yXXQPFq
+cT2Vq6e4WzxO5epdhA+vfnLbCxllm4K1CucRiMeLiZn2rRlzdPWRvr/b2p6oCD5AAWPyLWt9t7yrnOTttF04jUBcKJAjrSn8294xT4sPcnZ6RvgKBQzt8r6Y
+cEA67hJwv7BTXC9QAYWZ4m7yZby8pfOb85sXf4twGeO/TxhB+C//6Fe7frrh1EeOlRCgwMXl91c+0lj64WD4ypLHTFDxFaFbHF5C4Ed+uH/O47i/D0VD1vkn
+9pSEiJmHlxAFnCrcsPcV8cZ+hEOMzfqSUUSAnuo/XtX49Z6Nmb106XDJCLJ1VQnRwF1XNtwgfi308wSlmGK/RQlWCgPrW6JP73JpQsGrxeGYiFqAu8V5mLpQ
+1ayeMevHXnCY6jgmgTEPE0nf/EvXt08f+9khTuHHMAmMe9MVxY//c8JH5oK5sTJELLUfEzEGxrb1jYw8soXbWBEilnr9tgWbV235xzaXfNNDG8WiECEcHpop
+1pIv472e2IlZpZ0vICyyw04JhainwDrf+ZUv93IrU0NUhVX9+2Hbq7854mLQGuoQJ1EGtaGZ4kLKYPQuZVRHoboZRQXL4Z4JfUXOHyLHKHv0irdmLTr9PBcR
+W0LnUcA4eLKk+dCB2wfcxxA7xIcI9sRVoSCItSJhM0F8pL785FtnuVCd2Cn6iNXGi4TP0hs3LF9XmNpm85nYLlKX7Njaun9R3wPfcxK0iyQm2+7tKH9zxOqX
+eNF3i8QCCoU8cO2Crl9vXvMGz/OCOIHw7KUE4zae2XbhxfJvOJ4QriM8X+/tPiH3TB3goaeGiVYG6M6bJn9w4PRVPSs5maaEiVZW/G7TPVsr+ta7tPJQeLU4
+PkwIx4W7xXbyZXz9XLxTuH3mRd6F9oWJ77WHCZe9n9+yItx7x8ecC+0NE9+bU3awsu+ac/zCnjBRydlUwZnie57r5hHPhYlKeini9ivu3T+/+9SjLvHGl+4U
+z1DxToVniri0HCHj/NZzP3n37KTnuFwwppSapGf+giP7DsIhxwr1yv/veepaYe6MN1wMDpZ2iBWlNFhLgyC+Qjn0d4/97jq1ZCWfwIeXkQS+u5SIe2f7yb7R
+a947zq9PLyMKOkfXb/7r/5S9P3bR5/z6yjJy3Ell9QguPrvmtWBp/CnbSCvKSATe8fwC+N8Nv3+Ht+6eMmLdNrLN6L1cPVZWfN9jnHV3lxHr+qXOyVd+N/YQ
+z2+AyruDbjzx2pfGs+sWreLXa8uJvJ/Q9Z1L1A8PHZqwxaWdleWPiVeW0xRS3i22kS9j38/bNj4wEOjlEp24p5xKWU7AtNi+q+Lvrl1j51BxdzmRsuKm1tuO
+fjL6SXPB9PuBcpohd9Cdq1Y8s+L9J+7cxGXfc+U0ddydVJe1JKW4T7teSinkX01MSiVSKDoZgCtVlDquMJAbuWtbrubuSqmOu5cWN1l3yOJpXJZeWMelxHmz
+ufQ1r5rLMtFqLrjm1HGuPKuJc7tZ1ZyWp0+rn7usPSHrxgylKZmQYjEEitAgy2r9fEnRZdVoaFZakloyhYLNsto1NRZLphN6/bT0kiVkUU3G0zFZRQgJc5XE
+MmGGLMfrb022xGXV+L9kUo0rCQkF9aQq3JrU9K4GSdUTsmowtSFIZdVoXUayBoDoMH8BV9sBK+Jw7Wjkw2OCAFb5BqxOwxVkrSgYVNOJCASleDwCDQAWa0jV
+mfgIWSIEBotgUtSo6cTVDZIqtYIWHeYPIBQAhPC4CQhFr/ZD9AYfYABar+Hx1QhFr/FD9EYfVC1RVE2HAuSDAgSCpnTI7D+WGL7BTIJSqzYkgRplLd3i17Us
+UI2yJqRb9PxYUjxuHS5gHa5oNELRYX6Ihn0Q1NKtOQTPAAxJcEKbQ/DMslNw/2As5qqgEN8IUN9ghTWwAhrjaciHC4JdsWRrKq3LLuubKMFYTLE4FWTjpNRk
+UExNaQjxqgrZqoKES1H+bDB+Tl9D4EzVpjuNNMHmXHWX1JKWh8adQAV5Fbtij6YAO/JYHwGsYcC11SzyWKsArDXAFdU08oSUklgaASGVJH947aP6VB1hkN1d
+yGoN2e+p8Dr72PWanIjLKmA7wyIA7HRUJ5o/l5/apEzf3kAuFWZBSnJHcCMlhy5SMqdISS+R3BnVzOm2XVkfBqzfwrV1zK6s0QLWUTG71jenE0vV9ggI8WTC
+HVcmj1xZ1aSoMWGubpAEoh4+sTbZOZTl1VqSV6/zQ3SyD4wUfycBtq9Q0/SCJku6V8JyMq437TJUORvlKo3mJUYwzE1BCRADzIJHtMasznt1te3V+U6QgRCG
+JD8ltpwjC5h1uqxZlxUCROd23mWNMrC+GOPRNO8GZUl3+YaJUZVMNecM/gynZlmtkSXdMhSX0waTWCHGQIfnA2XGykcBOVSSqYaQHVCssQfWv+Pa2ciHx5GA
+Yo07sAYdV5IrCgcNXZUS2hJaRkWgKy6nkpriVp7JDfTsl0ZGnhqGx9TCx9You2ixapY6O978ehIwK0PNcKqXWgmq19XizRC0HyAiswPKiWvVDFmdhm3JaI85
+TbZrI/+ZGJDLtQrysWZH4nlPs3l3NUktUiImD4W5ywfdOd0sxbm7OjOwATaY4apkNpIBNnthOT2YSusREHRpmTuhmwxyJXSToiaV1r3K5Nn5srndRAC2O51M
+Lld02bP4dPLMXXxytF7Fp3M5T9WcISaa8kri5LCFfoj+lw+MWDKhpVvZwayuzV2fODHzZHWe2CurO9fzZnVL+XZOZyM1YBM0q5bOmMqd1+nvfi6pD8/GqCaD
+weIqH0WuZOLa4ZlMvKn8Octf0szaCmEjQGCzPkshqhyTlbtkd3lLAHJ0Q0piWU1mL3PfH1bX+waDVOUpZhzUlptng2usl52O41YRafWJikqoitj4EtiYErc1
+Ih9WSNZh80lg80i8eALy4WgQfNYIEtioEU+/D/nwlCD4rRkjsGEirp1GM5mhpZu0mKo0IZAjUEVTZgSsX0G+PSHPl9rJZZpKN7UoWrPbQET87NoiqzUMz9Iu
+b6Ifc4FuieOn5Wi2SB/mxjVjIFvBOIjaMgrf3A0isQIg99GoyqwA47zAuZo7rXK0LKR4DTV5aSgoq5qXMzuxnDm4ILdeTGN7hdEl2MifDX1QfA1NJlecZYN3
+xZu3sjPefMkpwwmSL2U4qL1ShpMgb8rIDAbtUoWN94HN8blShU3wgU3srYGeJusRCC6V3RWyiZ/L+U2KGk3WvWZefIHYTCkB2zNV973tRMsdLBytVw3iXM5T
+g2SIl8qeIexcHZJUS2XvEL5EhSz1OoWr9GDz4aCe5BpK9qYC7AnFaijpIDcaAOCCF/HmNwGrEpKezNFdMrZ6UqWDUo/ucjBJ/u5y8A53d+lNkauypyNz+4Zl
+T0HA3nxwG6ndZRIs7JkHEHvQWViHfHgOuWHZWw6wRxs8ldyik8gNy55rgL3L4HEEszIoNCuqHIF6OdGiaHoEujQ5EZ/a0hIBISUpasYO1tsDZwdytxLBc/mc
+ptcQfM/ZXpOjgOZeEHKX0E5Qf26fZ6ReI1Xe5QmEPGTG+UeClNZUab7eIVOI5e8dnJh5egee2Kt3cK5Xaen8x8k4xiVfSU6QfFeSg9rrSnIS5L1VKTnx6Lxz
+5lSL1D4kX7DQ8jshJfVyQn5akDLfzADbz3a5OLu80N3ymYDc1Io9pAJ7MeXG++ytFNibKK6YTadWmfG+Qf7MUJOtdHg1uC+krCDXrM8UxprOB3PMbDIm8HAi
+J0o+J3JQezmRk2CwExXkwiOasMZul+pK/myY8EOk8G6GPan8uvafAAAA//8mu7VZ
 `
