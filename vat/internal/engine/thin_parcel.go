@@ -2,8 +2,10 @@ package engine
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
@@ -12,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
@@ -26,7 +29,7 @@ type thinParcel struct {
 	options  *callctx.Options
 	refs     [rpc.MaxShortCaps]*Ref // until its turn
 	question session.ThinQuestion
-	unsent   int64 // its part of Engine.unsentRoom
+	paced    int64 // its bytes in thinPacer
 
 	// Memory for the first message:
 	receipt [1]receipt
@@ -69,8 +72,8 @@ func (p *parcel) postThin() {
 		p.receipts = p.receipt[:]
 	}
 	c.recycle()
-	p.unsent = int64(len(p.messages) + p.caller.Size())
-	isAhead := e.unsentRoom.Add(-p.unsent) < 0
+	bytes := int64(len(p.messages) + p.caller.Size())
+	p.paced = bytes
 	if mayBatch {
 		used, _ := p.charge.Paid.Credit.Usage()
 		o.post(p, used.Count)
@@ -78,15 +81,31 @@ func (p *parcel) postThin() {
 		e.Loop.PostCredited(p)
 		to.seal()
 	}
-	if isAhead { // Limits.QueueBytes slows a sender down only after its messages have reached the connection.
-		e.Loop.RunAfter(func() {})
+	e.thinPacer.pace(e.Loop, bytes)
+}
+
+// A thinPacer keeps the senders of thin parcels from overflowing a connection's queue. Unlike other senders, they neither run
+// the loop nor write, and Limits.QueueBytes can slow them down only after their messages have reached the connection.
+type thinPacer struct {
+	step            int64        // a part of Limits.QueueBytes
+	posted, handled atomic.Int64 // bytes so far
+}
+
+// pace is called by a sender that has posted so many bytes.
+func (x *thinPacer) pace(loop *turns.Loop, bytes int64) {
+	posted := x.posted.Add(bytes)
+	if posted-x.handled.Load() > x.step {
+		loop.RunAfter(func() {})
+	}
+	if posted%x.step < bytes { // The writer has yielded, and goroutines that wake each other would keep it waiting.
+		runtime.Gosched()
 	}
 }
 
 // sendThin sends p in its turn, or reports false if it needs its call after all. That is always so during a stop, which keeps
 // parcels: see Engine.Sent.
 func (p *parcel) sendThin(to graph.Destination) bool {
-	p.e.unsentRoom.Add(p.unsent)
+	p.e.thinPacer.handled.Add(p.paced)
 	if p.tally.isUnwanted() || len(p.messages) > rpc.MaxShortBytes {
 		return false
 	}
