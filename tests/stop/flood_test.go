@@ -172,3 +172,37 @@ func TestCycleWithBusyReceiver(t *testing.T) {
 		})
 	}
 }
+
+// TestAcknowledgedMessageFailsInTailCall queues messages, most of them bundled, behind a method that waits for their stopping
+// sender's successor. The receiver takes them over, so it has to report the failures of their tail calls.
+func TestAcknowledgedMessageFailsInTailCall(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		const messages = 10
+		front, worker := s.Start("front"), s.Start("worker")
+		s.serve(worker, "work", 0, nil)
+		work := s.found(front, "work")
+		s.must(work(s.Context()))
+		failing := s.spawnSink(front, func(context.Context) error { return errors.New("bad reply") })
+		coordinator := ticker.SubscriberFunc(func(ctx context.Context, isReply uint32) error {
+			if isReply == 1 {
+				return failing.Update(vat.Tail(ctx), 0)
+			}
+			time.Sleep(3 * time.Second)
+			return work(ctx)
+		})
+		s.must(vatwork.Publish(s.Context(), front, "coordinator", coordinator))
+		replies := vatwork.Find[ticker.Subscriber](worker, "coordinator")
+		s.must(vatwork.Ready(s.Context(), replies))
+		s.must(coordinator.Update(vat.OneWay(s.Context()), 0))
+		for range messages {
+			s.must(replies.Update(vat.OneWay(s.Context()), 1))
+			time.Sleep(100 * time.Millisecond)
+		}
+		s.closeWithin(6*time.Second, worker)
+		s.serve(s.Start("successor"), "work", 0, nil)
+		time.Sleep(time.Minute)
+		if n := front.Vat().DeadLetters(); n != messages {
+			s.Errorf("%d dead letters, want %d", n, messages)
+		}
+	})
+}

@@ -59,7 +59,7 @@ func (e *Engine) acknowledge(r *session.Response, call *session.Call) {
 	b := at.queuedAt()
 	r.Acknowledge(func() {
 		var failures []batch.Failure
-		if at.batch != nil {
+		if at.batch != nil && !at.batch.isSingle() { // A single message may have ended in a tail call.
 			failures = at.batch.failures
 		} else if err := r.Failure(); err != nil {
 			failures = append(failures, batch.Failure{Method: call.Method, Exception: err})
