@@ -49,6 +49,13 @@ func (m *Mailbox) Running() (all []any) {
 	return all
 }
 
+// WithLock calls f under the mailbox's lock, so that it can read what Series.Split changes.
+func (m *Mailbox) WithLock(f func()) {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	f()
+}
+
 // Queued returns the work of the entries that wait for their turn, oldest first.
 func (m *Mailbox) Queued() (all []any) {
 	m.messages.mu.Lock()
