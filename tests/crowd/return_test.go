@@ -124,7 +124,7 @@ func (f *front) startMirror(ctx context.Context) {
 	})
 }
 
-// TestWaysBack stops a room's node, and kills the next one. The room has ten times as many viewers as fit into its
+// TestWaysBack stops a room's node, and kills the next one. The room has up to ten times as many viewers as fit into its
 // mailbox, and takes 200 ms to open. All of them must come back both times.
 func TestWaysBack(t *testing.T) {
 	for name, follow := range waysBack {
@@ -132,12 +132,16 @@ func TestWaysBack(t *testing.T) {
 			if name != "Live" && name != "RetryWithKey" {
 				longtests.Extra(t)
 			}
-			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) { testWayBack(t, sim, follow) })
+			count := *viewerCount
+			if name == "Dial" || name == "feed" { // A vat or a poll for each viewer is too much for one process.
+				count /= 4
+			}
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) { testWayBack(t, sim, longtests.Pick(80, count), follow) })
 		})
 	}
 }
 
-func testWayBack(t *testing.T, sim *nodetest.Simulation, follow func(context.Context, *viewer) error) {
+func testWayBack(t *testing.T, sim *nodetest.Simulation, count int, follow func(context.Context, *viewer) error) {
 	open := func(ctx context.Context, s RoomState) (RoomServer, error) {
 		time.Sleep(200 * time.Millisecond)
 		return openRoom(ctx, s)
@@ -157,7 +161,7 @@ func testWayBack(t *testing.T, sim *nodetest.Simulation, follow func(context.Con
 	defer following.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	room, viewers := fronts[0].room(), make([]*viewer, longtests.Pick(80, *viewerCount))
+	room, viewers := fronts[0].room(), make([]*viewer, count)
 	ended := make(chan error, len(viewers))
 	var link string
 	for i := range viewers {
