@@ -59,10 +59,10 @@ var sampleBundles = map[rpc.Bundling][]rpc.Bundle{
 	rpc.IrregularBundle: {
 		bundleOf(rpc.Short{Messages: messageOf(0)}),
 		bundleOf(rpc.Short{Messages: messageOf(onePointer, onePointer|emptyStruct)}), // contains itself
-		bundleOf(rpc.Short{Messages: messageOf(uint64(structOf(2, 0)), 7)}),
 	},
 	rpc.NoBundle: {
 		nil,
+		bundleOf(rpc.Short{Messages: messageOf(uint64(structOf(2, 0)), 7)}),
 		make([]byte, rpc.MaxBundleBytes+word),
 		bundleOf(rpc.Short{Messages: numberMessage})[:5*word],
 		bundleOf(rpc.Short{Messages: messageOf()}),
