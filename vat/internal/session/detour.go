@@ -114,8 +114,9 @@ func (d *detour) stopWaiting() {
 	d.waiting = nil
 }
 
-// retryDetours runs when the first message of the peer arrives, which shows that the peer has admitted this vat.
-func (s *Session) retryDetours() {
+// RetryDetours retries the failed pickups at the peer. It runs as soon as the peer is known to admit this vat: when the
+// peer has dialed, or its first message arrives.
+func (s *Session) RetryDetours() {
 	all := s.vat.detours[s.peer]
 	if all == nil {
 		return

@@ -154,7 +154,7 @@ func (v *Core) dialIntroduced(peer rpc.VatID, addresses []string) {
 	s := v.Session(peer)
 	s.isIntroduced = true
 	s.AddAddresses(addresses)
-	if isNew { // Both vats retry their failed pickups after the first message: see retryDetours.
+	if isNew { // Both vats retry their failed pickups after the first message: see RetryDetours.
 		s.whenOpen(nil, func(err error) {
 			if err == nil {
 				s.Bootstrap().Release() // every vat answers it

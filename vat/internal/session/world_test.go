@@ -515,7 +515,7 @@ func (v *testVat) pickUp() {
 	v.turn(func() {
 		for _, s := range v.v.Sessions() {
 			if v.v.detours[s.peer] != nil && v.w.coin(2) {
-				s.retryDetours()
+				s.RetryDetours()
 			}
 		}
 		v.v.AgeContacts()
