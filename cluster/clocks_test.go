@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestPauseIsNoSkew delivers the exchanges that have waited during two pauses, and then those of a clock that is really behind.
+// TestPauseIsNoSkew checks that gossip delayed by a paused process causes no clock warning, but a slow clock does.
 func TestPauseIsNoSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder

@@ -197,7 +197,7 @@ func TestTotalOrdinaryTabs(t *testing.T) {
 	})
 }
 
-// TestTotalLargestPay fills the total with large pages. Small ones are served, at first without harm to the large ones.
+// TestTotalLargestPay fills Limits.TotalBytes with large pages. Small ones are served, at first without harm to the large ones.
 func TestTotalLargestPay(t *testing.T) {
 	withSite(t, web.Limits{TotalBytes: 16 << 20}, func(t *testing.T, s *site) {
 		large := s.fill(2 << 20)

@@ -13,7 +13,7 @@ type Failover struct {
 // connections, so a client could otherwise alternate between two of them.
 const steadyNode = 5 * time.Second
 
-// Next returns the index of the node that replaces lost, one of n.
+// Next returns the index of the node to try after the connection to node lost has failed. n is the number of nodes.
 func (f *Failover) Next(lost, n int, isConnected func(int) bool) int {
 	if f.preferredAt.IsZero() {
 		f.turn = lost
