@@ -96,11 +96,7 @@ func (v *Vat) observeMessages(all []*Observer) {
 	for _, o := range all {
 		wanted |= o.messages()
 	}
-	v.peers.SetTap(func(out bool, peer *transport.Hello, frame *capnp.Message) {
-		msg, err := rpc.ReadRootMessage(frame)
-		if err != nil {
-			return
-		}
+	v.peers.SetTap(func(out bool, peer *transport.Hello, msg rpc.Message) {
 		e := TapEvent{Out: out, Peer: *peer, At: time.Now(), Message: msg}
 		for _, o := range all {
 			if kinds := o.messages(); kinds == peers.AllKinds || kinds&(1<<msg.Which()) != 0 {

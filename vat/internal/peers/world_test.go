@@ -111,14 +111,12 @@ func newVat(t testing.TB, network transport.Network, directory peers.Directory, 
 }
 
 // tap logs the messages of a vat if the tests are traced.
-func tap(t testing.TB, self transport.VatID) func(bool, *transport.Hello, *capnp.Message) {
+func tap(t testing.TB, self transport.VatID) peers.Tap {
 	if !traced {
 		return nil
 	}
-	return func(out bool, peer *transport.Hello, frame *capnp.Message) {
-		if m, err := stdrpc.ReadRootMessage(frame); err == nil {
-			fmt.Fprintf(os.Stderr, "%s at %s, sent %v, by or to %s: %v\n", time.Now().Format("05.000000"), self, out, peer.ID, m.Which())
-		}
+	return func(out bool, peer *transport.Hello, m stdrpc.Message) {
+		fmt.Fprintf(os.Stderr, "%s at %s, sent %v, by or to %s: %v\n", time.Now().Format("05.000000"), self, out, peer.ID, m.Which())
 	}
 }
 

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -110,6 +111,32 @@ func (x *coder) append(m *rpc.Message) ([]byte, error) {
 // NumberOf returns which member of the union Message is set in a frame that a Codec has written.
 func NumberOf(frame []byte) rpccp.Message_Which {
 	return rpccp.Message_Which(le.Uint16(frame[2*word:])) // behind the header and the root
+}
+
+// NumberIn is like NumberOf for a peer's frame. It reports false if the root is not a readable struct.
+func NumberIn(frame *capnp.Message) (_ rpccp.Message_Which, ok bool) {
+	seg := frame.Arena.Segment(0)
+	if seg == nil || len(seg.Data()) < word {
+		return 0, false
+	}
+	root, ok := follow(seg, 0)
+	if !ok || !root.isStruct() {
+		return 0, false
+	}
+	var x coder
+	return rpccp.Message_Which(le.Uint16(x.data(root, 0))), true
+}
+
+// Unmarshal is capnp.Unmarshal in one allocation, for a frame that a Codec has written.
+func Unmarshal(frame []byte) *capnp.Message {
+	memory := new(struct {
+		arena capnp.ReadOnlySingleSegment
+		msg   capnp.Message
+	})
+	memory.arena.ReplaceData(slices.Clip(frame[word:]))
+	memory.arena.Segment(0).BindTo(&memory.msg)
+	memory.msg.Arena = &memory.arena
+	return &memory.msg
 }
 
 // try calls f. If refuse ends f, try returns the error.

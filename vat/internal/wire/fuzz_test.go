@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"capnproto.org/go/capnp/v3"
+	rpccp "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -75,6 +76,7 @@ func checkFrame(t *testing.T, b []byte, levelOne bool) {
 	t.Helper()
 	c := codecOf('a')
 	c.Sign, c.LevelOne = nil, levelOne // without a key, signatures stay as they are
+	checkNumber(t, newFrame(t, b))
 	var m, again rpc.Message
 	if err := c.Decode(newFrame(t, b), &m); err != nil {
 		if form := (*rpc.Fault)(nil); !errors.As(err, &form) || form.Reason == "" {
@@ -92,6 +94,9 @@ func checkFrame(t *testing.T, b []byte, levelOne bool) {
 	if len(first) > len(b)+maxGrowth {
 		t.Errorf("a frame of %d bytes becomes one of %d", len(b), len(first))
 	}
+	if got := must(Unmarshal(first).Marshal()); !bytes.Equal(got, first) {
+		t.Errorf("Unmarshal(%x) has the frame %x", first, got)
+	}
 	if m.Kind == rpc.Unknown {
 		return // it was sent as Unimplemented, which is never sent again
 	}
@@ -101,6 +106,16 @@ func checkFrame(t *testing.T, b []byte, levelOne bool) {
 	}
 	if second := must(c.Append(nil, &again)); !bytes.Equal(first, second) {
 		t.Errorf("Append = %x, then %x", first, second)
+	}
+}
+
+// checkNumber compares NumberIn with generated code. If they disagreed, a tap would miss messages.
+func checkNumber(t *testing.T, frame *capnp.Message) {
+	t.Helper()
+	if got, ok := NumberIn(frame); ok {
+		if m, err := rpccp.ReadRootMessage(frame); err == nil && m.Which() != got {
+			t.Errorf("NumberIn = %v, want %v", got, m.Which())
+		}
 	}
 }
 
