@@ -11,7 +11,7 @@ type quota struct {
 	used        int
 }
 
-// keep adds a new record. Beyond MaxOwn, it evicts the oldest one among the largest quotas.
+// keep adds a new, empty record. Beyond MaxOwn, it evicts the oldest one among the largest quotas.
 func (x *Log) keep(r *ownRecord) {
 	x.records, x.byNonce[r.Nonce] = append(x.records, r), r
 	x.recount(r)
@@ -20,9 +20,12 @@ func (x *Log) keep(r *ownRecord) {
 	}
 	most := slices.MaxFunc(x.quotas, func(a, b *quota) int { return a.used - b.used }).used
 	i := slices.IndexFunc(x.records, func(r *ownRecord) bool { return r.quota.used == most })
-	x.uncount(x.records[i])
-	delete(x.byNonce, x.records[i].Nonce)
+	old := x.records[i]
+	x.uncount(old)
+	delete(x.byNonce, old.Nonce)
 	x.records = slices.Delete(x.records, i, i+1)
+	clear(old.Events) // r reuses the memory. Only copies of the events leave the log: see changed.
+	r.Events, old.Events = old.Events[:0], nil
 }
 
 // recount moves r to the quota that it belongs to. It must follow each change of its error or its times.

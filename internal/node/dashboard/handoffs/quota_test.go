@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/trace"
 )
 
 func TestQuotasEvictLikeLimit(t *testing.T) {
@@ -27,6 +28,24 @@ func TestQuotasEvictLikeLimit(t *testing.T) {
 			if !slices.Equal(x.records, want) || len(x.byNonce) != len(want) || len(x.quotas) > len(want) {
 				t.Fatalf("with %d peers, handoff %d leaves other records, %d nonces and %d quotas", peers, i, len(x.byNonce), len(x.quotas))
 			}
+		}
+	}
+}
+
+// A new record reuses the memory of an evicted one. Neither it nor an earlier copy may show the other's messages.
+func TestEvictionKeepsEventsApart(t *testing.T) {
+	x := newTestLog("plain:alice")
+	var copies []*record
+	for i := range uint32(3 * MaxOwn) {
+		x.Add(trace.Event{Line: trace.Line{Msg: "accept", From: "plain:bob", To: "plain:alice", ID: &i, Nonce: fmt.Sprint(i)}})
+		if i%MaxOwn == MaxOwn-1 {
+			all, _ := x.changed(0, MaxOwn)
+			copies = append(copies, all...)
+		}
+	}
+	for i := range uint32(3 * MaxOwn) {
+		if events := copies[i].Events; len(events) != 1 || !events[0].Line.HasID(i) {
+			t.Fatalf("handoff %d has the events %v, want only its Accept", i, events)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func trimmed(e trace.Event, nonce string) trace.Event {
 		l.Caps[i].Path, l.Caps[i].By = few(l.Caps[i].Path), few(l.Caps[i].By)
 	}
 	l.By = few(l.By)
-	if l.Target != nil {
+	if l.Target != nil && l.Target.Path != nil {
 		l.Target = &trace.Target{Import: l.Target.Import, Answer: l.Target.Answer, Path: few(l.Target.Path)}
 	}
 	return e
