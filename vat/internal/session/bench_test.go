@@ -14,7 +14,7 @@ func (nothing) CapAt(rpc.Path) int { return rpc.NotACap }
 // A pair is two vats with one session, without a network between them.
 type pair struct {
 	at    [2]*Session
-	work  Work
+	work  *Work
 	spare []rpc.Message
 }
 
@@ -45,7 +45,7 @@ func (p *pair) flow() (returned int) {
 
 // BenchmarkCall measures what a plain call costs both vats together, without encoding and network.
 func BenchmarkCall(b *testing.B) {
-	p := &pair{}
+	p := &pair{work: new(Work)}
 	for i, name := range []rpc.VatID{"a", "b"} {
 		var v *Core
 		var o *Object

@@ -98,7 +98,7 @@ func TestRingTestKeepsNothing(t *testing.T) {
 	for id := uint32(0); id <= 2*minCalls; id++ {
 		s.Receive(&rpc.Message{Kind: rpc.Finish, ID: id})
 	}
-	if n := len(v.TakeWork(Work{}).Canceled); n != 1 {
+	if n := len(v.TakeWork(new(Work)).Canceled); n != 1 {
 		t.Errorf("%d running calls were canceled, want 1", n)
 	}
 }

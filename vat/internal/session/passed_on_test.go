@@ -44,7 +44,7 @@ func (x *passingOn) step() bool {
 	m := x.sent[id][0]
 	x.sent[id] = x.sent[id][1:]
 	x.peers[id].Receive(&m)
-	for _, c := range x.v.TakeWork(Work{}).Calls {
+	for _, c := range x.v.TakeWork(new(Work)).Calls {
 		x.ran = append(x.ran, string(c.Content.(text)))
 		x.v.Turn(func() { c.Results.Return(nil, 0, nil) })
 	}

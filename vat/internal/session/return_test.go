@@ -81,7 +81,7 @@ func TestAbandonAfterReturn(t *testing.T) {
 	v := New(Config{ID: "a"})
 	o := v.NewResponse(t)
 	v.Turn(func() { o.Return(nil, 0, nil) })
-	if !o.Abandon() || len(v.TakeWork(Work{}).Returned) != 1 || o.holds != 1 {
+	if !o.Abandon() || len(v.TakeWork(new(Work)).Returned) != 1 || o.holds != 1 {
 		t.Errorf("the response is listed and has one hold: that is not so with %d", o.holds)
 	}
 }

@@ -253,7 +253,7 @@ func (v *scriptedVat) open(peer int) {
 
 // work does the work that turns leave to the layer above.
 func (v *scriptedVat) work() {
-	for work := v.core.TakeWork(Work{}); !work.IsEmpty(); work = v.core.TakeWork(Work{}) {
+	for work := v.core.TakeWork(new(Work)); !work.IsEmpty(); work = v.core.TakeWork(new(Work)) {
 		for _, s := range work.Connect {
 			peer := vatIndex(string(s.peer))
 			p := &v.peers[peer]

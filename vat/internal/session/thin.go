@@ -115,7 +115,7 @@ func (s *Session) describeShort(caps []graph.Destination, short *rpc.ShortCaps) 
 
 // returnThin is receiveReturn for a short Return. It reports false unless the question is thin.
 func (s *Session) returnThin(id uint32) bool {
-	t, w := &s.questions, &s.vat.work
+	t, w := &s.questions, s.vat.work
 	owner := t.thinAt(id)
 	if owner == nil {
 		return false
@@ -176,7 +176,7 @@ func (s *Session) receiveThin(x *rpc.Short, bundle *rpc.Message) bool {
 	for i := range x.Caps.Len {
 		caps[i] = s.receiveCap(rpc.Descriptor{Kind: x.Caps.Kinds[i], ID: x.Caps.IDs[i]})
 	}
-	owner, w := host.TakeThin(a, x, bundle.Caller, caps), &s.vat.work
+	owner, w := host.TakeThin(a, x, bundle.Caller, caps), s.vat.work
 	s.answers.putThin(x.ID, owner)
 	w.Thin = append(w.Thin, ThinDelivery{owner, len(w.Calls)})
 	return true

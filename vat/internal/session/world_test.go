@@ -133,7 +133,7 @@ func (v *testVat) try(turn func() *Failure) bool {
 // work does the work that turns leave to the layer above.
 func (v *testVat) work() {
 	for {
-		work := v.v.TakeWork(Work{})
+		work := v.v.TakeWork(new(Work))
 		n := len(work.Connect) + len(work.Send) + len(work.Calls) + len(work.Canceled) + len(work.Returned) + len(work.Unused) + len(work.Released)
 		if n == 0 {
 			return
