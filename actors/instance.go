@@ -111,22 +111,18 @@ func (x *Instance) end(sparesMethods bool) {
 			endCleanup = queue.BeginCleanup()
 		}
 	}
-	var awaitTurn func() // waits for a method that is still running and hasn't called Go
 	if scope != nil {
 		scope.cancel(e.cause)
 		switch {
 		case idle == nil:
 		case !sparesMethods:
-			if hadTurn := x.endMethods(scope, idle); hadTurn {
-				awaitTurn = func() { <-idle }
-			}
+			x.endMethods(scope, idle)
 		case awaitsSpared:
 			await(idle, min(limit, spareLimit))
-			awaitTurn = func() { x.awaitSparedTurn(idle) }
 		}
 		scope.stopChildren(e.cause)
 	}
-	endCleanup(x.shutDown(scope, limit, awaitTurn))
+	endCleanup(x.shutDown(scope, limit))
 
 	h.mu.Lock()
 	e.steps.End()
@@ -138,17 +134,13 @@ func (x *Instance) end(sparesMethods bool) {
 }
 
 // shutDown is step 4 of end. overdue is closed when the methods and Shutdown have returned, and is nil if they have.
-//
-// A lazy actor's Shutdown doesn't wait for methods that have called Go, which may run until it does. It only waits for
-// awaitTurn, which may be nil, because any other method relies on having the state to itself.
-func (x *Instance) shutDown(scope *Scope, limit time.Duration, awaitTurn func()) (overdue <-chan struct{}) {
+func (x *Instance) shutDown(scope *Scope, limit time.Duration) (overdue <-chan struct{}) {
 	h := x.host
 	h.mu.Lock()
 	shutdown := x.takeShutdownLocked()
 	if h.isLazy && h.state != stopping { // Its successor reads the state that it has stored.
-		if x.shutdown != nil && scope.activated != nil {
-			a := scope.activated.Activation
-			shutdown, x.shutdown = func() { a.ShutdownAfter(awaitTurn) }, nil
+		if shutdown == nil {
+			shutdown, x.shutdown = x.shutdown, nil
 		}
 		limit = lazyShutdownLimit
 	}
@@ -168,31 +160,18 @@ func (x *Instance) shutDown(scope *Scope, limit time.Duration, awaitTurn func())
 
 const spareLimit = time.Second // how long a vat.Spawn restart delays Shutdown for methods that have called Go; beyond: Shutdown runs when they have returned
 
-// awaitSparedTurn waits until all methods that still run have called Go. Those may never return, so it can't just wait for idle.
-func (x *Instance) awaitSparedTurn(idle <-chan struct{}) {
-	queue, isOfVat := x.host.Queue().(vatQueue)
-	for isOfVat && queue.HasTurn(x) {
-		if await(idle, spareLimit) {
-			return
-		}
-	}
-}
-
 // endMethods cancels the running methods, and waits until idle is closed. Their callers get an error if that takes too long.
-// It reports whether it has given up on one that hadn't called Go.
-func (x *Instance) endMethods(scope *Scope, idle <-chan struct{}) (hadTurn bool) {
+func (x *Instance) endMethods(scope *Scope, idle <-chan struct{}) {
 	queue, isOfVat := x.host.Queue().(vatQueue)
 	if isOfVat {
 		queue.Interrupt(x, x.Err())
 		if queue.AwaitsStop() {
-			return false
+			return
 		}
 	}
 	if !scope.await(idle, x.host.settings.policy.StopTimeout, "a method of its last instance") && isOfVat {
-		hadTurn = queue.HasTurn(x)
 		queue.Abandon(x, &exc.Exception{Type: exc.Disconnected, Cause: x.Err()})
 	}
-	return hadTurn
 }
 
 // takeShutdownLocked returns the instance's shutdown function once, when nothing runs on the instance any more. It also

@@ -81,11 +81,8 @@ func Path(kindAndKey string) string {
 type Activation interface {
 	// RunCallback runs a timer, a monitor or a function of vat.Actor.Do.
 	RunCallback(ctx context.Context, f func(context.Context))
-	// Shutdown is the last step of the instance.
+	// Shutdown is the last step of the instance. Methods that have called vat.Go may still run.
 	Shutdown()
-	// ShutdownAfter replaces Shutdown while methods still run. It ends their writes at once, and calls wait, unless that
-	// is nil, before it runs any code of the program.
-	ShutdownAfter(wait func())
 }
 
 // An Instance is one instance of an actor that can be dormant.

@@ -103,12 +103,6 @@ func (b *binding) Abandon(on *actors.Instance, err error) {
 	}
 }
 
-// HasTurn implements actors.vatQueue.
-func (b *binding) HasTurn(on *actors.Instance) bool {
-	m := b.holder()
-	return m != nil && m.instance.Load() == on
-}
-
 // actor is the runner of a supervised object.
 type actor struct{ *actors.Host }
 
