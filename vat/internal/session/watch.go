@@ -139,18 +139,23 @@ func (o *Object) joinWatch(call *Call) {
 		w.response.changing()
 		defer w.response.Release()
 		w.response.whenReturned(w.returned)
-		o.watch = w
+		o.watch, w.response.watch = w, w
 		o.Put(&Call{Method: rpc.Method{Interface: o.vat.cfg.Watched}, Results: w.response})
 	}
 	w := o.watch
-	if len(w.followers) > 2*int(w.response.holds) {
-		w.followers = slices.DeleteFunc(w.followers, func(r *Response) bool { return r.source != w.response || r.state != responseOpen })
-	}
 	w.response.Hold()
 	r.source, w.followers = w.response, append(w.followers, r)
 }
 
+// prune removes the followers that have ended, if they are the majority. Each keeps its caller's session in memory.
+func (w *sharedWatch) prune() {
+	if len(w.followers) > 2*int(w.response.holds) {
+		w.followers = slices.DeleteFunc(w.followers, func(r *Response) bool { return r.source != w.response || r.state != responseOpen })
+	}
+}
+
 func (w *sharedWatch) returned() {
+	w.response.watch = nil // Pruning would change the list during these loops.
 	for _, r := range w.followers {
 		r.changing()
 	}
