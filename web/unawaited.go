@@ -30,19 +30,33 @@ func (s *session) markUnawaitedLocked(x *export, isUnawaited bool) {
 	x.isUnawaited, x.evictable = isUnawaited, bytes
 }
 
-// pinArguments are those of the call with which client/reference.js marks a live reference. Its method has no name, so it waits for
-// nothing, and an older server just rejects it.
+// pinArguments are those of the call with which client/reference.js marks a live reference. Its method has no name, so an older
+// server just rejects it.
 const pinArguments = `["live"]`
 
-// pin keeps x from being evicted for Limits.TotalBytes. It returns x's error, if x has failed already.
-func (s *session) pin(x *export) error {
-	if x.result == nil {
-		return nil
+// pin keeps x from being evicted for Limits.TotalBytes. The call always fails, with x's error if x has one. That way the page learns of a
+// refusal without pulling x, after which capnweb couldn't pass x as an argument.
+//
+// The answer waits for x, but doesn't hold it, so that disposing of x still cancels its call. Only the first pin waits, which bounds their number.
+func (s *session) pin(x, to *export) {
+	answer := func() {
+		s.mu.Lock()
+		err := cmp.Or(x.err, errNoFunction)
+		s.mu.Unlock()
+		s.finish(to, value{}, err)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.endIfIdleLocked()
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	isFirst := x.isUnawaited
 	s.markUnawaitedLocked(x, false)
-	return x.err
+	s.mu.Unlock()
+	if isFirst {
+		s.await(x.result, answer)
+	} else {
+		answer()
+	}
 }
 
 // evict cuts unawaited results down to about an eighth of the limit, if they take more than a quarter. Only the pages with the most lose

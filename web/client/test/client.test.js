@@ -293,6 +293,35 @@ withStore("live repeats a call that is refused after a reconnect, and none that 
   assert.equal(await derived.read(), "text of plan")
 })
 
+withStore("live repeats the refused call of a field, and can be disposed", async ({ t, server, reference }) => {
+  const open = Store.prototype.open
+  const back = deferred()
+  let attempts = 0
+  t.mock.method(Store.prototype, "open", function (name) {
+    if (++attempts === 2) {
+      throw Object.assign(new Error("full"), { code: "overloaded", errorCode: "not run" })
+    } else if (attempts === 3) {
+      back.resolve()
+    }
+    return { file: open.call(this, name) }
+  })
+  const file = live(reference, store => store.open("plan").file)
+  await file.read()
+  server.cut()
+  await back.promise
+  assert.equal(await file.read(), "text of plan")
+  file[Symbol.dispose]()
+})
+
+withStore("a result of live can be an argument after a reconnect", async ({ server, reference, changes }) => {
+  const file = live(reference, store => store.open("plan"))
+  await file.read()
+  server.cut()
+  await changes.reach(3)
+  await file.read()
+  assert.equal(await reference.ask(file), "text of plan")
+})
+
 withStore("a live reference can be an argument", async ({ store, reference }) => {
   const early = reference.ask(reference)
   assert.equal(await early, "text of asked")
