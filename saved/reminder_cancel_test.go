@@ -20,15 +20,17 @@ func TestCancelRunningReminder(t *testing.T) {
 	const cancel = -1
 	errBank := errors.New("the bank doesn't answer")
 	for name, tt := range map[string]struct {
-		other, own []time.Duration // written in this order, relative to the first time
-		result     error           // of the first run
-		want       []time.Duration // Due of the later runs
+		early, other, own []time.Duration // written in this order, relative to the first time; early is the run's, too
+		result            error           // of the first run
+		want              []time.Duration // Due of the later runs
 	}{
 		"fails":                      {other: []time.Duration{cancel}, result: errBank},
 		"succeeds":                   {other: []time.Duration{cancel}},
 		"moved first":                {other: []time.Duration{time.Minute, cancel}, result: errBank},
 		"by itself":                  {own: []time.Duration{cancel}, result: errBank, want: []time.Duration{0}},
 		"by both":                    {other: []time.Duration{cancel}, own: []time.Duration{cancel}, result: errBank},
+		"by itself, and repeated":    {early: []time.Duration{cancel}, other: []time.Duration{cancel}, result: errBank, want: []time.Duration{0}},
+		"after its next time":        {early: []time.Duration{cancel, time.Minute}, other: []time.Duration{cancel}, result: errBank},
 		"set again for later":        {other: []time.Duration{cancel, time.Minute}, result: errBank, want: []time.Duration{time.Minute}},
 		"set again by itself":        {other: []time.Duration{cancel}, own: []time.Duration{time.Minute}, want: []time.Duration{time.Minute}},
 		"same time, and it fails":    {other: []time.Duration{cancel, 0}, result: errBank, want: []time.Duration{0}},
@@ -43,20 +45,24 @@ func TestCancelRunningReminder(t *testing.T) {
 					}
 					return Reminder("run", first.Add(d))
 				}
+				write := func(ctx context.Context, times []time.Duration) {
+					for _, d := range times {
+						if err := Write(ctx, change(d)); err != nil {
+							s.Error(err)
+						}
+					}
+				}
 				var dues []time.Duration
 				s.job = func(ctx context.Context) error {
 					dues = append(dues, Due(ctx).Sub(first))
 					if len(dues) > 1 {
 						return nil
 					}
+					write(ctx, tt.early)
 					vat.Go(ctx)
 					<-written
 					time.Sleep(time.Second) // Advance has to wait for a canceled run, too.
-					for _, d := range tt.own {
-						if err := Write(ctx, change(d)); err != nil {
-							s.Error(err)
-						}
-					}
+					write(ctx, tt.own)
 					return tt.result
 				}
 				s.write("a", change(0))

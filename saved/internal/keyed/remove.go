@@ -46,7 +46,7 @@ func (r *record) remove(ctx context.Context, u *update) (err error) {
 		return err
 	}
 	for name, call := range r.calls { // A reminder that is set from now on is another one, even for the same time.
-		r.calls[name] = wakeCall{call.at, dropped, call.begin}
+		r.calls[name] = wakeCall{at: call.at, state: dropped, begin: call.begin}
 	}
 	r.state = removing
 	return r.finishRemoving(ctx)

@@ -125,6 +125,8 @@ type wakeCall struct {
 	at    time.Time // of the reminder
 	state callState
 	begin func() (end func()) // returns nil if the method has to wait
+
+	hasCanceled bool // The method's latest write of its own reminder had the zero time.
 }
 
 type callState int
@@ -144,7 +146,7 @@ func (r *record) prepareCall(ctx context.Context, rem reminder, begin func() (en
 		if r.calls == nil {
 			r.calls = map[string]wakeCall{}
 		}
-		r.calls[rem.name] = wakeCall{rem.at, waiting, begin}
+		r.calls[rem.name] = wakeCall{at: rem.at, state: waiting, begin: begin}
 	}
 	return isSet, err
 }
