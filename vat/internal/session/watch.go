@@ -139,7 +139,7 @@ func (o *Object) joinWatch(call *Call) {
 		w.response.changing()
 		defer w.response.Release()
 		w.response.whenReturned(w.returned)
-		o.watch, w.response.watch = w, w
+		o.watch, w.response.Owner = w, w
 		o.Put(&Call{Method: rpc.Method{Interface: o.vat.cfg.Watched}, Results: w.response})
 	}
 	w := o.watch
@@ -155,7 +155,7 @@ func (w *sharedWatch) prune() {
 }
 
 func (w *sharedWatch) returned() {
-	w.response.watch = nil // Pruning would change the list during these loops.
+	w.response.Owner = nil // Pruning would change the list during these loops.
 	for _, r := range w.followers {
 		r.changing()
 	}
