@@ -74,7 +74,7 @@ func nodesExcept(name string) []string {
 }
 
 // TestSoak repeats those faults, but spares one node. When the crowd has left, that node and the guests' process must
-// be back at their levels. Go keeps the memory of emptied maps and ended goroutines, so heaps are compared with those
+// be back at their levels. Go keeps the memory of emptied maps, so heaps are compared with those
 // after a first crowd, which warms the processes up.
 func TestSoak(t *testing.T) {
 	longtests.Only(t)
@@ -117,7 +117,7 @@ func TestSoak(t *testing.T) {
 	}
 	c.leave()
 	for i, p := range watched {
-		if l := c.awaitLevel(p, cold[i]); l.Heap > warm[i].Heap*3/2+2e6 {
+		if l := c.awaitLevel(p, cold[i]); l.ownHeap() > warm[i].ownHeap()*3/2+2e6 {
 			t.Errorf("%s has %v; after the first crowd, it had %v", p.name, l, warm[i])
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/pprof"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/vat"
@@ -19,6 +20,7 @@ import (
 type level struct {
 	Heap, Stacks            int64 // bytes
 	Goroutines, Descriptors int
+	PeakGoroutines          int64
 	Sessions, Entries       int // of its vats, and their tables
 }
 
@@ -27,7 +29,23 @@ func (l level) String() string {
 	if l.Goroutines == 0 { // Node.js
 		return heap
 	}
-	return fmt.Sprintf("%s, %d goroutines, %d descriptors, %d sessions, %d table entries", heap, l.Goroutines, l.Descriptors, l.Sessions, l.Entries)
+	return fmt.Sprintf("%s, %d goroutines (peak %d), %d descriptors, %d sessions, %d table entries",
+		heap, l.Goroutines, l.PeakGoroutines, l.Descriptors, l.Sessions, l.Entries)
+}
+
+// goroutineBytes is the heap that stays for each goroutine of a process's peak. Go never frees its descriptor of 480 bytes, and
+// pool.Local keeps a slot for that.
+const goroutineBytes = 600
+
+// ownHeap returns the heap without that memory.
+func (l level) ownHeap() int64 { return l.Heap - goroutineBytes*l.PeakGoroutines }
+
+var peakGoroutines atomic.Int64
+
+func samplePeak() {
+	for range time.Tick(20 * time.Millisecond) {
+		peakGoroutines.Store(max(peakGoroutines.Load(), int64(runtime.NumGoroutine())))
+	}
 }
 
 // measure returns this process's level. Unless prefix is empty, it also writes profiles there.
@@ -38,6 +56,7 @@ func measure(prefix string, vats ...*vat.Vat) (level, error) {
 	runtime.ReadMemStats(&memory)
 	descriptors, err := os.ReadDir("/dev/fd")
 	l := level{Heap: int64(memory.HeapAlloc), Stacks: int64(memory.StackInuse), Goroutines: runtime.NumGoroutine(), Descriptors: len(descriptors)}
+	l.PeakGoroutines = peakGoroutines.Load()
 	for _, v := range vats {
 		t := v.Tables()
 		l.Sessions += len(v.Sessions())

@@ -32,6 +32,7 @@ func TestMain(m *testing.M) {
 	default:
 		os.Exit(m.Run())
 	}
+	go samplePeak()
 	err := subprocess.Serve(os.Stdin, os.Stdout, func(ctx context.Context, q request) any {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
