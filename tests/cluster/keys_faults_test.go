@@ -140,9 +140,9 @@ var networkFaults = []fault{
 		time.Sleep(length)
 		return errors.Join(err, c.network.plug(s.host, true))
 	}},
-	{"long without network", func(c *campaign, s *keyServer, length time.Duration) error { // The other nodes take its objects over.
+	{cutOffFault, func(c *campaign, s *keyServer, length time.Duration) error { // The other nodes take its objects over.
 		err := c.network.plug(s.host, false)
-		time.Sleep(10*time.Second + 3*length)
+		time.Sleep(10*time.Second + 5*length) // It can outlast cutOffBound.
 		return errors.Join(err, c.network.plug(s.host, true))
 	}},
 	{"nothing connected", func(c *campaign, s *keyServer, length time.Duration) error {

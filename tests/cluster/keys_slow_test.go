@@ -14,6 +14,13 @@ import (
 // slow is how long a call may take before the test describes it.
 const slow = 15 * time.Second
 
+// A node that is cut off from its peers, but not from the database, first lets its methods finish. So a call may take longer during
+// that fault. docs/guarantees.md derives the bound.
+const (
+	cutOffFault = "long without network"
+	cutOffBound = 25 * time.Second
+)
+
 // A slowCall is a call that took longer than slow, with its failed attempts.
 type slowCall struct {
 	ID       string
@@ -43,12 +50,20 @@ func (c *campaign) describe(calls []slowCall) {
 		}
 		text := fmt.Sprintf("%s took %v, from %v to %v. Meanwhile, a node had no fault for %v\n%s", s.ID, s.Took.Round(time.Millisecond),
 			from.Round(time.Millisecond), to.Round(time.Millisecond), most.Round(time.Millisecond), strings.Join(s.Failures, "\n"))
-		if most > slow {
+		if most > allowedWait(c.past, from, to) {
 			c.Error(text)
 		} else {
 			c.Log(text)
 		}
 	}
+}
+
+// allowedWait returns how long a call between from and to may wait while some node has no fault.
+func allowedWait(faults []pastFault, from, to time.Duration) time.Duration {
+	if slices.ContainsFunc(faults, func(f pastFault) bool { return f.kind == cutOffFault && f.began < to && from < f.ended }) {
+		return cutOffBound
+	}
+	return slow
 }
 
 // longestRest returns the longest time in which neither a node nor all nodes had a fault.
@@ -72,6 +87,15 @@ func TestLongestRest(t *testing.T) {
 	} {
 		if got := longestRest(faults, tt.node, tt.from, tt.to); got != tt.want {
 			t.Errorf("longestRest(%s, %d, %d) = %d, want %d", tt.node, tt.from, tt.to, got, tt.want)
+		}
+	}
+}
+
+func TestAllowedWait(t *testing.T) {
+	faults := []pastFault{{0, 9, "no network", "a"}, {3, 6, cutOffFault, "b"}}
+	for _, tt := range []struct{ from, to, want time.Duration }{{0, 3, slow}, {2, 4, cutOffBound}, {5, 9, cutOffBound}, {6, 9, slow}} {
+		if got := allowedWait(faults, tt.from, tt.to); got != tt.want {
+			t.Errorf("allowedWait(%d, %d) = %v, want %v", tt.from, tt.to, got, tt.want)
 		}
 	}
 }
