@@ -73,9 +73,22 @@ func nodesExcept(name string) []string {
 	return slices.DeleteFunc(slices.Clone(nodeNames), func(other string) bool { return other == name })
 }
 
+// failOverTo kills the busiest room's hosts until the named node has taken over its crowd, and then starts them again.
+func (c *crowd) failOverTo(name string) {
+	var down []string
+	for host := c.host(); host != name; host = c.host() {
+		c.kill(host)
+		down = append(down, host)
+		c.rollCall()
+	}
+	for _, host := range down {
+		c.start(host)
+	}
+}
+
 // TestSoak repeats those faults, but spares one node. When the crowd has left, that node and the guests' process must
 // be back at their levels. Go keeps the memory of emptied maps, so heaps are compared with those
-// after a first crowd, which warms the processes up.
+// after a first crowd, which warms the processes up. That crowd has to reach the spared node, too.
 func TestSoak(t *testing.T) {
 	longtests.Only(t)
 	c := newCrowd(t, mixedRooms, false)
@@ -101,6 +114,7 @@ func TestSoak(t *testing.T) {
 	for _, name := range nodesExcept(survivor) {
 		c.restart(name, "kill", c.kill)
 	}
+	c.failOverTo(survivor)
 	c.leave()
 	for i, p := range watched {
 		warm = append(warm, c.awaitLevel(p, cold[i]))
