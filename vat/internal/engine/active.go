@@ -96,7 +96,11 @@ func (a Active) Originator() *rpc.Originator {
 
 // Age returns how long ago the call's turn came.
 func (a Active) Age(now time.Time) time.Duration {
-	steps := a.at.e.stampAt(now.Sub(a.at.e.Started())) - a.m.turnAt.Load()
+	turnAt := a.m.turnAt.Load()
+	if turnAt == 0 { // Its turn is just beginning.
+		return 0
+	}
+	steps := a.at.e.stampAt(now.Sub(a.at.e.Started())) - turnAt
 	if steps > ^stamp(0)-1<<20 { // The turn came after now, or the clock was set back.
 		return 0
 	}

@@ -204,7 +204,7 @@ func (b *busyObject) End(w *busyWatch, isKept bool) {
 }
 
 func (b *busyObject) Age() time.Duration {
-	if m := b.holder(); m != nil && m.turnAt.Load() != 0 { // Otherwise its turn is just beginning.
+	if m := b.holder(); m != nil {
 		return Active{m, (*binding)(b)}.Age(time.Now())
 	}
 	return 0
