@@ -7,7 +7,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/driver"
 )
 
-// A call has its mailbox's turn a moment before it gets its stamp. If it seemed old then, its shard would postpone a move.
+// A call is listed as running just before its start time is set. If it looked long-running then, its shard would postpone a move.
 func TestAgeOfBeginningCall(t *testing.T) {
 	a := Active{new(Incoming), &binding{e: &Engine{Driver: new(driver.Driver)}}}
 	now := a.at.e.Started().Add(time.Hour)
