@@ -37,7 +37,8 @@ const pinArguments = `["live"]`
 // pin keeps x from being evicted for Limits.TotalBytes. The call always fails, with x's error if x has one. That way the page learns of a
 // refusal without pulling x, after which capnweb couldn't pass x as an argument.
 //
-// The answer waits for x, but doesn't hold it, so that disposing of x still cancels its call. Only the first pin waits, which bounds their number.
+// The answer waits for x, but doesn't hold it, so that disposing of x still cancels its call. No limit counts waiting pins, so only
+// a result's first pin waits, and none waits for another pin.
 func (s *session) pin(x, to *export) {
 	answer := func() {
 		s.mu.Lock()
@@ -49,10 +50,11 @@ func (s *session) pin(x, to *export) {
 		s.endIfIdleLocked()
 	}
 	s.mu.Lock()
-	isFirst := x.isUnawaited
+	mayWait := x.isUnawaited && !x.isPin
+	to.isPin = true
 	s.markUnawaitedLocked(x, false)
 	s.mu.Unlock()
-	if isFirst {
+	if mayWait {
 		s.await(x.result, answer)
 	} else {
 		answer()
