@@ -42,7 +42,7 @@ var costlyPages = map[string]func(*site){
 		}
 		s.open("archive", `["push",[[`+strings.Join(all, ",")+`]]]`)
 	},
-	"objects": func(s *site) { s.open("library", times(300, `["stream",["pipeline",0,["all"],[]]]`)...) },
+	"objects": func(s *site) { s.open("library", times(900, `["stream",["pipeline",0,["all"],[]]]`)...) },
 	"half a message": func(s *site) {
 		w, _ := s.open("archive").c.Writer(s.t.Context(), websocket.MessageText)
 		fmt.Fprint(w, quoted(1_000_000))

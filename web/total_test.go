@@ -37,7 +37,11 @@ type site struct {
 type subscribers struct {
 	*library
 	readers chan libraryapi.Reader
+	shelf   []libraryapi.Book
 }
+
+// All returns the same books each time, so that the heap grows only by what the handler keeps for their references.
+func (x subscribers) All(context.Context) ([]libraryapi.Book, error) { return x.shelf, nil }
 
 func (x subscribers) Keep(_ context.Context, r libraryapi.Reader) error {
 	x.readers <- r
@@ -47,7 +51,8 @@ func (x subscribers) Keep(_ context.Context, r libraryapi.Reader) error {
 // withSite runs f, hangs up, and checks that all memory is free again.
 func withSite(t *testing.T, limits web.Limits, f func(*testing.T, *site)) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-		s := &site{t: t, listener: make(web.PipeListener), library: subscribers{newLibrary(), make(chan libraryapi.Reader, 1)}}
+		s := &site{t: t, listener: make(web.PipeListener), library: subscribers{library: newLibrary(), readers: make(chan libraryapi.Reader, 1)}}
+		s.library.shelf, _ = s.library.library.All(t.Context())
 		s.handler = web.NewHandler(sim.Start("host"), web.Options{Limits: limits, Logger: slog.New(slog.DiscardHandler)})
 		for name, x := range map[string]ref.Object{"archive": libraryapi.NewArchive(newArchive()), "library": libraryapi.NewLibrary(s.library)} {
 			if err := web.Publish(s.handler, name, x, libraryapi.RegisterSchema); err != nil {
