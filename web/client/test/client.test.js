@@ -293,6 +293,33 @@ withStore("live repeats a call that is refused after a reconnect, and none that 
   assert.equal(await derived.read(), "text of plan")
 })
 
+withStore("when live repeats a call, it repeats only those later steps that haven't run", async ({ t, store, server, reference }) => {
+  const open = Store.prototype.open
+  const back = deferred()
+  const attempts = {}
+  t.mock.method(Store.prototype, "open", function (name) {
+    const attempt = attempts[name] = (attempts[name] ?? 0) + 1
+    if (attempt === 2 && name === "shelf") {
+      throw Object.assign(new Error("full"), { code: "overloaded", errorCode: "not run" })
+    } else if (attempt === 2 && name === "plan") {
+      back.resolve()
+    }
+    return name === "shelf" ? new Store() : open.call(this, name)
+  })
+  const shelf = live(reference, store => store.open("shelf"))
+  const file = live(shelf, shelf => shelf.open("plan"))
+  live(shelf, () => reference.read("other"))
+  live(shelf, shelf => {
+    reference.read("also")
+    return shelf.open("second")
+  })
+  await file.read()
+  server.cut()
+  await back.promise
+  assert.equal(await file.read(), "text of plan")
+  assert.deepEqual(Store.callsOf(store), ["other", "also", "other", "also"])
+})
+
 withStore("live repeats the refused call of a field, and can be disposed", async ({ t, server, reference }) => {
   const open = Store.prototype.open
   const back = deferred()
