@@ -308,7 +308,10 @@ withStore("when live repeats a call, it repeats only those later steps that have
   })
   const shelf = live(reference, store => store.open("shelf"))
   const file = live(shelf, shelf => shelf.open("plan"))
-  live(shelf, () => reference.read("other"))
+  live(shelf, shelf => {
+    reference.read("other")
+    return shelf.field
+  })
   live(shelf, shelf => {
     reference.read("also")
     return shelf.open("second")
@@ -318,6 +321,34 @@ withStore("when live repeats a call, it repeats only those later steps that have
   await back.promise
   assert.equal(await file.read(), "text of plan")
   assert.deepEqual(Store.callsOf(store), ["other", "also", "other", "also"])
+})
+
+withStore("live doesn't repeat a function whose other call had to queue", async ({ t, store, server, reference, changes }) => {
+  const open = Store.prototype.open
+  const back = deferred()
+  const attempts = {}
+  t.mock.method(Store.prototype, "open", function (name) {
+    const attempt = attempts[name] = (attempts[name] ?? 0) + 1
+    if (attempt === 5) {
+      back.resolve()
+    } else if (attempt > 1) {
+      throw Object.assign(new Error("full"), { code: "overloaded", errorCode: "not run" })
+    }
+    return open.call(this, name)
+  })
+  live(reference, store => {
+    reference.read("also")
+    return store.open("second")
+  })
+  await live(reference, store => store.open("plan", reference)).read()
+  await server.stop()
+  await changes.reach(2)
+  const offline = reference.read("offline")
+  await server.start()
+  await offline
+  await back.promise // Three pauses outlast any single one.
+  assert.deepEqual(attempts, { second: 2, plan: 5 })
+  assert.equal(Store.callsOf(store).filter(call => call === "also").length, 2)
 })
 
 withStore("live repeats the refused call of a field, and can be disposed", async ({ t, server, reference }) => {
