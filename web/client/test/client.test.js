@@ -293,62 +293,69 @@ withStore("live repeats a call that is refused after a reconnect, and none that 
   assert.equal(await derived.read(), "text of plan")
 })
 
-withStore("when live repeats a call, it repeats only those later steps that haven't run", async ({ t, store, server, reference }) => {
+withStore("live repeats neither a map nor a step with other calls, nor the steps before it", async ({ t, store, server, reference, changes }) => {
   const open = Store.prototype.open
   const back = deferred()
   const attempts = {}
   t.mock.method(Store.prototype, "open", function (name) {
     const attempt = attempts[name] = (attempts[name] ?? 0) + 1
-    if (attempt === 2 && name === "shelf") {
-      throw Object.assign(new Error("full"), { code: "overloaded", errorCode: "not run" })
-    } else if (attempt === 2 && name === "plan") {
-      back.resolve()
-    }
-    return name === "shelf" ? new Store() : open.call(this, name)
-  })
-  const shelf = live(reference, store => store.open("shelf"))
-  const file = live(shelf, shelf => shelf.open("plan"))
-  live(shelf, shelf => {
-    reference.read("other")
-    return shelf.field
-  })
-  live(shelf, shelf => {
-    reference.read("also")
-    return shelf.open("second")
-  })
-  await file.read()
-  server.cut()
-  await back.promise
-  assert.equal(await file.read(), "text of plan")
-  assert.deepEqual(Store.callsOf(store), ["other", "also", "other", "also"])
-})
-
-withStore("live doesn't repeat a function whose other call had to queue", async ({ t, store, server, reference, changes }) => {
-  const open = Store.prototype.open
-  const back = deferred()
-  const attempts = {}
-  t.mock.method(Store.prototype, "open", function (name) {
-    const attempt = attempts[name] = (attempts[name] ?? 0) + 1
-    if (attempt === 5) {
+    if (attempt === 5) { // Its three pauses outlast any single one.
       back.resolve()
     } else if (attempt > 1) {
       throw Object.assign(new Error("full"), { code: "overloaded", errorCode: "not run" })
     }
     return open.call(this, name)
   })
+  live(reference, store => store.map(store => {
+    store.read("mapped")
+    return store.open("map")
+  }))
   live(reference, store => {
-    reference.read("also")
+    reference.read("queued") // It follows the offline call, and is sent after the function has returned.
     return store.open("second")
   })
-  await live(reference, store => store.open("plan", reference)).read()
+  const field = live(live(reference, store => store.open("parent")), file => {
+    reference.read("later step")
+    return file.name
+  })
+  const file = live(reference, store => store.open("plan", reference))
+  await file.read()
   await server.stop()
   await changes.reach(2)
   const offline = reference.read("offline")
   await server.start()
   await offline
-  await back.promise // Three pauses outlast any single one.
-  assert.deepEqual(attempts, { second: 2, plan: 5 })
-  assert.equal(Store.callsOf(store).filter(call => call === "also").length, 2)
+  await back.promise
+  assert.equal(await file.read(), "text of plan")
+  assert.deepEqual(attempts, { map: 2, second: 2, parent: 2, plan: 5 })
+  for (const name of ["mapped", "queued", "later step"]) {
+    assert.equal(Store.callsOf(store).filter(call => call === name).length, 2, name)
+  }
+  await assert.rejects(async () => await field.read(), { code: "overloaded" })
+})
+
+withStore("live releases the later steps of an attempt that it repeats", async ({ t, server, reference, changes }) => {
+  const open = Store.prototype.open
+  const back = deferred()
+  let attempts = 0
+  t.mock.method(Store.prototype, "open", function (name) {
+    if (++attempts === 2) {
+      throw Object.assign(new Error("full"), { code: "overloaded", errorCode: "not run" })
+    } else if (attempts === 3) {
+      back.resolve()
+    }
+    return open.call(this, name)
+  })
+  const file = live(reference, store => store.open("plan"))
+  live(file, file => file.read())
+  await file.read()
+  server.cut()
+  await changes.reach(2)
+  const send = t.mock.method(WebSocket.prototype, "send")
+  await back.promise
+  const sent = send.mock.calls.map(call => String(call.arguments[0]))
+  const refused = sent.filter(message => message.startsWith('["push"')).findIndex(message => message.includes('["read"]')) + 1
+  assert.ok(sent.includes(`["release",${refused},1]`), sent.join("\n"))
 })
 
 withStore("live repeats the refused call of a field, and can be disposed", async ({ t, server, reference }) => {
