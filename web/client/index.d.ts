@@ -27,8 +27,8 @@ export const connect: {
 /**
  * Returns a reference to what path returns, as in `live(store, store => store.open("plan.txt"))`.
  *
- * path runs now, and again for each new connection. If it makes a single call, on its argument, and an overloaded server refuses that after a
- * reconnect, it is repeated about once a second.
+ * path runs now, and again for each new connection. If it just returns the result of a single call on its argument, and an overloaded server
+ * refuses that after a reconnect, it is repeated about once a second.
  */
 export function live<Parent, Result>(parent: Parent, path: (parent: Parent) => Result): Awaited<Result>
 

@@ -277,7 +277,7 @@ withStore("live repeats a call that is refused after a reconnect, and none that 
     return open.call(this, name)
   })
   const file = live(reference, store => store.open("plan"))
-  const derived = live(file, file => file.dup())
+  const read = live(file, file => file.read)
   live(reference, store => store.open("ran"))
   live(reference, store => {
     store.read("also")
@@ -290,10 +290,10 @@ withStore("live repeats a call that is refused after a reconnect, and none that 
   await back.promise
   assert.equal(await file.read(), "text of plan")
   assert.deepEqual(attempts, { plan: 4, ran: 2, second: 2, first: 1 })
-  assert.equal(await derived.read(), "text of plan")
+  assert.equal(await read(), "text of plan")
 })
 
-withStore("live repeats neither a map nor a step with other calls, nor the steps before it", async ({ t, store, server, reference, changes }) => {
+withStore("live repeats no step whose call may have run, nor the steps around it", async ({ t, store, server, reference, changes }) => {
   const open = Store.prototype.open
   const back = deferred()
   const attempts = {}
@@ -314,10 +314,18 @@ withStore("live repeats neither a map nor a step with other calls, nor the steps
     reference.read("queued") // It follows the offline call, and is sent after the function has returned.
     return store.open("second")
   })
-  const field = live(live(reference, store => store.open("parent")), file => {
+  const parent = live(reference, store => store.open("parent"))
+  const field = live(parent, file => {
     reference.read("later step")
     return file.name
   })
+  const underParent = t.mock.fn(file => file.read())
+  live(parent, underParent)
+  live(reference, store => {
+    store.read("returns a reference")
+    return parent
+  })
+  live(reference, store => store.open("field").name)
   const file = live(reference, store => store.open("plan", reference))
   await file.read()
   await server.stop()
@@ -327,8 +335,9 @@ withStore("live repeats neither a map nor a step with other calls, nor the steps
   await offline
   await back.promise
   assert.equal(await file.read(), "text of plan")
-  assert.deepEqual(attempts, { map: 2, second: 2, parent: 2, plan: 5 })
-  for (const name of ["mapped", "queued", "later step"]) {
+  assert.deepEqual(attempts, { map: 2, second: 2, parent: 2, field: 2, plan: 5 })
+  assert.equal(underParent.mock.callCount(), 2)
+  for (const name of ["mapped", "queued", "later step", "returns a reference"]) {
     assert.equal(Store.callsOf(store).filter(call => call === name).length, 2, name)
   }
   await assert.rejects(async () => await field.read(), { code: "overloaded" })
@@ -358,7 +367,7 @@ withStore("live releases the later steps of an attempt that it repeats", async (
   assert.ok(sent.includes(`["release",${refused},1]`), sent.join("\n"))
 })
 
-withStore("live repeats the refused call of a field, and can be disposed", async ({ t, server, reference }) => {
+withStore("live repeats a refused call whose field is a later step, and can be disposed", async ({ t, server, reference }) => {
   const open = Store.prototype.open
   const back = deferred()
   let attempts = 0
@@ -370,7 +379,7 @@ withStore("live repeats the refused call of a field, and can be disposed", async
     }
     return { file: open.call(this, name) }
   })
-  const file = live(reference, store => store.open("plan").file)
+  const file = live(live(reference, store => store.open("plan")), result => result.file)
   await file.read()
   server.cut()
   await back.promise
