@@ -23,8 +23,9 @@ func SaveLink(ctx context.Context, at vatwork.Finder, kind, key string, all ...T
 // RevokeLink is like [Store.Revoke], for any cluster member. uri must refer to a durable object. It waits up to five seconds
 // for a node that has the store, and then fails as disconnected. To outlast a failover, call it in [vat.Retry].
 //
-// It also takes the link of a grant, or one derived from that, and asks the object's node. If that node is restarting, or no
-// node serves the kind, it can fail with [vat.NoSuchName], which vat.Retry doesn't retry. The grant then stays valid.
+// uri can also be a grant's link or a derived link, which the object's node revokes. If that node is restarting, or no node
+// serves the object's kind, RevokeLink can fail with [vat.NoSuchName]. vat.Retry doesn't retry that error, and the link
+// stays valid until a later call succeeds.
 func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 	return references.RevokeLink(withoutKey(ctx), at, uri)
 }
