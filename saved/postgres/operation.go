@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"sync/atomic"
 	"time"
 )
 
@@ -35,10 +36,12 @@ func await[T any](ctx context.Context, d *Database, timeout time.Duration, lost 
 	defer cancel()
 	var value, none T
 	var err error
+	var isDialing atomic.Bool
+	probed := d.pool.probed.Load()
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		value, err = f(ctx)
+		value, err = f(context.WithValue(ctx, dialingKey{}, &isDialing))
 	}()
 	select {
 	case <-answered:
@@ -50,7 +53,10 @@ func await[T any](ctx context.Context, d *Database, timeout time.Duration, lost 
 	case <-lost:
 		return none, errLost
 	}
-	if errors.Is(context.Cause(ctx), errNoAnswer) {
+	// A caller that finds the pool empty during a probe connects, and may miss what the probe puts back. Another probe
+	// would do the same to the next caller, for as long as connecting is slow.
+	hasMissedProbed := isDialing.Load() && d.pool.probed.Load() > probed
+	if errors.Is(context.Cause(ctx), errNoAnswer) && !hasMissedProbed {
 		d.pool.probeIdle(d.slotTakeover)
 	}
 	return none, context.Cause(ctx)

@@ -20,6 +20,7 @@ type connector struct {
 	dials     atomic.Int32   // running calls of dial
 	spare     chan *sql.Conn // unbuffered; passes connections to callers of acquire whose own attempt is slow
 	isProbing atomic.Bool    // see probeIdle
+	probed    atomic.Int64   // how often probeIdle has released a working connection
 	warnSlow  sync.Once
 }
 
@@ -33,6 +34,10 @@ const (
 	cancelGrace = 100 * time.Millisecond // how long a statement can still finish after its caller has left
 )
 
+// dialingKey is the context key of an *atomic.Bool, which acquire sets while its caller waits for a new connection. It
+// stays set if the context ends first.
+type dialingKey struct{}
+
 // acquire returns a connection, which the caller passes to release or discard.
 //
 // Connecting continues after ctx ends, and a later caller gets the connection. If the first host of the address is
@@ -40,6 +45,10 @@ const (
 func (p *connector) acquire(ctx context.Context) (*sql.Conn, error) {
 	if p.Stats().Idle > 0 || p.dials.Load() >= maxDials {
 		return p.Conn(ctx)
+	}
+	if isDialing, ok := ctx.Value(dialingKey{}).(*atomic.Bool); ok {
+		isDialing.Store(true)
+		defer func() { isDialing.Store(ctx.Err() != nil) }()
 	}
 	own, failed, left := make(chan *sql.Conn), make(chan error, 1), make(chan struct{})
 	defer close(left)
@@ -159,6 +168,7 @@ func (p *connector) probeIdle(timeout time.Duration) {
 			}
 			acquiring.Wait() // Otherwise another probe could get this connection again, and miss a silent one.
 			p.release(conn)
+			p.probed.Add(1)
 		})
 	}
 	context.AfterFunc(ctx, func() { p.isProbing.Store(false) })

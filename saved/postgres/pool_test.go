@@ -20,13 +20,15 @@ import (
 // A faultyNetwork is a dialer for lib/pq. It can hold up new connections, and silence those that are open.
 type faultyNetwork struct {
 	pq.Dialer
-	mu    sync.Mutex // guards the fields below
-	gate  chan struct{}
-	conns []*mutableConn
+	mu      sync.Mutex // guards the fields below
+	gate    chan struct{}
+	latency time.Duration // of new connections
+	conns   []*mutableConn
 }
 
 type mutableConn struct {
 	net.Conn
+	latency time.Duration
 	isMuted atomic.Bool
 }
 
@@ -34,6 +36,7 @@ func (c *mutableConn) Write(b []byte) (int, error) {
 	if c.isMuted.Load() {
 		return len(b), nil
 	}
+	time.Sleep(c.latency)
 	return c.Conn.Write(b)
 }
 
@@ -54,7 +57,7 @@ func (n *faultyNetwork) DialContext(ctx context.Context, network, address string
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.conns = append(n.conns, &mutableConn{Conn: conn})
+	n.conns = append(n.conns, &mutableConn{Conn: conn, latency: n.latency})
 	return n.conns[len(n.conns)-1], nil
 }
 
@@ -67,6 +70,15 @@ func (n *faultyNetwork) holdDials(t *testing.T) (release func()) {
 	release = sync.OnceFunc(func() { close(gate) })
 	t.Cleanup(release)
 	return release
+}
+
+// addLatency closes the idle connections, and makes new ones so slow that a statement can begin during a ping.
+func (n *faultyNetwork) addLatency(pool *sql.DB) {
+	pool.SetMaxIdleConns(0)
+	pool.SetMaxIdleConns(2)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.latency = slowDial / 4
 }
 
 func (n *faultyNetwork) each(f func(*mutableConn)) {
@@ -122,18 +134,25 @@ func renewWithin(t *testing.T, m saved.Membership, attempts int) {
 }
 
 // TestSlowConnect makes every attempt to connect outlast the renewal that began it, as a first host that is down does.
-// A later renewal gets the connection.
+// A later renewal gets the connection: no probe keeps it out of the pool.
 func TestSlowConnect(t *testing.T) {
 	n, pool, m := joinOver(t, false)
-	pool.SetMaxIdleConns(0)
-	pool.SetMaxIdleConns(2)
+	n.addLatency(pool)
 	release := n.holdDials(t)
 	if _, err := m.Renew(t.Context(), saved.Presence{}); err == nil {
 		t.Fatal("Renew() = nil without a connection")
 	}
-	n.holdDials(t)
-	release()
-	renewWithin(t, m, 20)
+	const attempts = 20
+	var err error
+	for range attempts { // A busy server can make a renewal time out, which closes its connection.
+		releaseEarlier := release
+		release = n.holdDials(t)
+		releaseEarlier()
+		if _, err = m.Renew(t.Context(), saved.Presence{}); err == nil {
+			return
+		}
+	}
+	t.Fatalf("%d renewals have failed: %v", attempts, err)
 }
 
 // TestSilentConnections silences all connections of a pool, while new ones work. The node recovers without waiting for
