@@ -250,6 +250,7 @@ func measureCosts(t *testing.T, server *pg.Server, size int) *costSite {
 	s.measureObjects(rooms)
 	s.measureReferences(rooms[1])
 	s.measureCommands(rooms)
+	s.skipRenewals() // Each shard that leaves asks for one, and chance decides how many run before the node has stopped.
 	check(t, errors.Join(s.node.Close(), s.links.Close()))
 	s.record("Close", nil)
 	return s

@@ -4,6 +4,7 @@ package command
 
 import (
 	"bufio"
+	"bytes"
 	"database/sql"
 	"encoding/binary"
 	"encoding/hex"
@@ -31,6 +32,8 @@ type traffic struct {
 	running  int             // statements
 	lastUsed time.Time       // of any connection
 	ranges   map[string]bool // see rangeIn
+
+	skipsRenewals bool
 }
 
 func (m *traffic) open(t *testing.T, address string) *sql.DB {
@@ -61,6 +64,13 @@ func (m *traffic) take() cost {
 	total := m.total
 	m.total, m.ranges = cost{}, map[string]bool{}
 	return total
+}
+
+// skipRenewals stops counting the renewals of the node's membership.
+func (m *traffic) skipRenewals() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.skipsRenewals = true
 }
 
 // rangeIn finds the store and the prefix in a statement that reads a range, as lib/pq gets it.
@@ -103,12 +113,13 @@ type countedConn struct {
 	left      int // bytes of the current message
 	isOpen    bool
 	isRunning bool
+	isSkipped bool // the running statement doesn't count
 }
 
 func (c *countedConn) Write(b []byte) (int, error) {
 	c.mu.Lock()
 	if c.isOpen && !c.isRunning && b[0] != 'X' {
-		c.isRunning = true
+		c.isRunning, c.isSkipped = true, c.skipsRenewals && bytes.Contains(b, []byte("WITH own AS"))
 		c.running++
 	}
 	if found := rangeIn.FindSubmatch(b); found != nil {
@@ -142,13 +153,18 @@ func (c *countedConn) count(messageType byte, size int) {
 		c.isOpen = messageType == readyForQuery
 		return
 	}
+	if messageType == readyForQuery {
+		c.isRunning = false
+		c.running--
+	}
+	if c.isSkipped {
+		return
+	}
 	c.total.bytes += size
 	switch messageType {
 	case dataRow:
 		c.total.rows++
 	case readyForQuery:
 		c.total.statements++
-		c.isRunning = false
-		c.running--
 	}
 }
