@@ -53,8 +53,9 @@ func await[T any](ctx context.Context, d *Database, timeout time.Duration, lost 
 	case <-lost:
 		return none, errLost
 	}
-	// A caller that finds the pool empty during a probe connects, and may miss what the probe puts back. Another probe
-	// would do the same to the next caller, for as long as connecting is slow.
+	// A timeout normally starts probeIdle, which empties the pool while it pings. A caller that arrives then dials, and
+	// can time out although the probe has returned a working connection. If that caller started another probe, the next
+	// one would find the pool empty, too: a livelock.
 	hasMissedProbed := isDialing.Load() && d.pool.probed.Load() > probed
 	if errors.Is(context.Cause(ctx), errNoAnswer) && !hasMissedProbed {
 		d.pool.probeIdle(d.slotTakeover)

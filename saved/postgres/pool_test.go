@@ -134,7 +134,7 @@ func renewWithin(t *testing.T, m saved.Membership, attempts int) {
 }
 
 // TestSlowConnect makes every attempt to connect outlast the renewal that began it, as a first host that is down does.
-// A later renewal gets the connection: no probe keeps it out of the pool.
+// A later renewal must get the connection, although probeIdle borrows idle connections after a timeout.
 func TestSlowConnect(t *testing.T) {
 	n, pool, m := joinOver(t, false)
 	n.addLatency(pool)
