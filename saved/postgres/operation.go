@@ -54,8 +54,8 @@ func await[T any](ctx context.Context, d *Database, timeout time.Duration, lost 
 		return none, errLost
 	}
 	// A timeout normally starts probeIdle, which empties the pool while it pings. A caller that arrives then dials, and
-	// can time out although the probe has returned a working connection. If that caller started another probe, the next
-	// one would find the pool empty, too: a livelock.
+	// can time out although the probe has returned a working connection. Such a caller skips probeIdle, because
+	// another probe would empty the pool for the next caller, and so on: a livelock.
 	hasMissedProbed := isDialing.Load() && d.pool.probed.Load() > probed
 	if errors.Is(context.Cause(ctx), errNoAnswer) && !hasMissedProbed {
 		d.pool.probeIdle(d.slotTakeover)

@@ -134,7 +134,8 @@ func renewWithin(t *testing.T, m saved.Membership, attempts int) {
 }
 
 // TestSlowConnect makes every attempt to connect outlast the renewal that began it, as a first host that is down does.
-// A later renewal must get the connection, although probeIdle borrows idle connections after a timeout.
+// The attempt still adds a connection to the pool. A later renewal must succeed with it, although a timeout can start
+// probeIdle, which takes idle connections out of the pool to ping them.
 func TestSlowConnect(t *testing.T) {
 	n, pool, m := joinOver(t, false)
 	n.addLatency(pool)
