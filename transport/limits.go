@@ -16,6 +16,7 @@ type Limits struct {
 	HandshakeTimeout time.Duration // time from connecting to the end of the hello, per dialed address; beyond: the connection is closed. 10s
 
 	// MaxHandshakes applies separately before and after a peer's first message, so silent peers can't lock others out.
+	// The oldest connections that wait only for Config.Admit keep a quarter of the slots, so a crowd gets in at Admit's pace.
 	MaxHandshakes int // connections that are in the handshake or waiting for Accept; beyond: a new one replaces the oldest one from the busiest address. 1,024
 
 	// MaxQueuedBytes is the queue's only limit, because sessions never stop reading and answering. The queue's memory

@@ -32,6 +32,7 @@ type Slot struct {
 	source           Source
 	address, network *int // slots of the same address, and of the same network
 	done             bool // see Finish
+	isAdmitting      bool // see BeginAdmission
 	close            func()
 }
 
@@ -103,11 +104,16 @@ func (q *Queue) tryEnter(src Source, close func()) (*Slot, time.Duration) {
 
 // victimLocked returns the slot that a newcomer may take, or nil: the oldest slot of the busiest
 // address in the busiest network. Known sources lose no slots while they have at most half of them.
-// The caller must hold mu.
+// The oldest admissions keep another quarter. The caller must hold mu.
 func (q *Queue) victimLocked() *Slot {
 	var victim *Slot
+	reserved := (q.max + 2) / 4 // Rounded, so that a small queue reserves a slot, too, but never its only one.
 	for _, s := range q.slots {
 		if s.done || s.source.known && q.known <= q.max/2 {
+			continue
+		}
+		if s.isAdmitting && reserved > 0 {
+			reserved--
 			continue
 		}
 		if victim == nil || *s.network > *victim.network || *s.network == *victim.network && *s.address > *victim.address {
@@ -115,6 +121,14 @@ func (q *Queue) victimLocked() *Slot {
 		}
 	}
 	return victim
+}
+
+// BeginAdmission records that the peer of s has done its part, and waits only for this side. The oldest such connections
+// are the next to finish. If newcomers could evict them all, nobody in a large crowd would get in.
+func (q *Queue) BeginAdmission(s *Slot) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	s.isAdmitting = true
 }
 
 // Finish marks the peer of s as proven, so that no newcomer takes s any more. It returns false if a

@@ -97,3 +97,18 @@ func TestSourceOf(t *testing.T) {
 		t.Errorf("source of a Unix socket = %v, want none", src)
 	}
 }
+
+// TestQueueKeepsOldestAdmissions lets newcomers into a queue whose connections all wait for their admission.
+func TestQueueKeepsOldestAdmissions(t *testing.T) {
+	for slots, kept := range map[int]int{1: 0, 2: 1, 4: 1, 32: 8} {
+		synctest.Test(t, func(t *testing.T) {
+			q, oldestClosed := NewQueue(slots), slots
+			for i := range 3 * slots {
+				q.BeginAdmission(q.Enter(t.Context(), Source{}, func() { oldestClosed = min(oldestClosed, i) }))
+			}
+			if oldestClosed != kept {
+				t.Errorf("with %d slots, the oldest %d connections were kept, want %d", slots, oldestClosed, kept)
+			}
+		})
+	}
+}
