@@ -2,6 +2,7 @@ package session
 
 import (
 	"container/list"
+	"iter"
 	"slices"
 	"time"
 
@@ -15,12 +16,17 @@ import (
 // this must be short.
 const connectGrace = 200 * time.Millisecond
 
+// strandedAfter is how long the caller and the callee get to connect before the call counts as bound to its forwarder. Only time
+// can tell: the callee doesn't know whether the caller is dialing.
+const strandedAfter = 2 * time.Second
+
 const maxInvited = 1024 // vats without a session that may connect because of a forwarded call; beyond: the oldest one is forgotten
 
 // An unannounced is a forwarded call that waits for a session with its caller.
 type unannounced struct {
-	caller  rpc.VatID
-	element *list.Element // in absentCallers.answers
+	caller     rpc.VatID
+	element    *list.Element // in absentCallers.answers
+	strandedAt time.Duration // by Core.now
 
 	isUrgent bool // The results don't wait for a connection, because the call might miss a deadline that it meets if proxied.
 }
@@ -31,6 +37,7 @@ type absentCallers struct {
 	places  map[*answer]unannounced
 
 	graceUntil time.Duration // when the latest grace period ends, by Core.now
+	strandedAt time.Duration // when the latest call becomes stranded; the clock has to run until then
 
 	// Either end of a forwarded call may dial the other one, and may arrive after the call has ended. It is still
 	// admitted: after a refusal, its handoffs would avoid this vat for Limits.Unreached.
@@ -63,7 +70,8 @@ func (a *answer) awaitCaller(msg *rpc.Message) {
 		v.absent.answers[id] = all
 	}
 	isUrgent := msg.Caller != nil && msg.Caller.Originator != nil && !msg.Caller.Deadline.IsZero()
-	a.response.answer, a.isUnannounced, v.absent.places[a] = a, true, unannounced{id, all.PushBack(a), isUrgent} // all at once, in case the turn fails
+	v.absent.strandedAt = v.now + strandedAfter
+	a.response.answer, a.isUnannounced, v.absent.places[a] = a, true, unannounced{id, all.PushBack(a), v.absent.strandedAt, isUrgent} // all at once, in case the turn fails
 	v.absent.invite(invitation{id, a.s.peer})
 	if caller == nil {
 		return
@@ -75,6 +83,18 @@ func (a *answer) awaitCaller(msg *rpc.Message) {
 			caller.isGraceOver = true
 			caller.answerWaiting()
 		})
+	}
+}
+
+// StrandedAnswers yields the ids and results of the running calls that the peer has forwarded, and whose callers haven't
+// connected in time. They depend on the peer as proxied calls do.
+func (s *Session) StrandedAnswers() iter.Seq2[uint32, *Response] {
+	return func(yield func(uint32, *Response) bool) {
+		for a, place := range s.vat.absent.places {
+			if a.s == s && a.response.state == responseOpen && place.strandedAt <= s.vat.now && !yield(a.id, a.response) {
+				return
+			}
+		}
 	}
 }
 
