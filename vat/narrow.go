@@ -3,12 +3,12 @@ package vat
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
@@ -51,7 +51,7 @@ func Narrow[C ref.Kind](ctx context.Context, v *Vat, x C, all ...Term) (narrowed
 	g := &Grant{vat: v}
 	c, err := g.begin(ctx, object, t)
 	if err != nil {
-		return narrowed, nil, fmt.Errorf("vat: Narrow: %w", err)
+		return narrowed, nil, errcode.Wrapf("vat: Narrow: %w", err)
 	}
 	g.narrowed = FromClient[ref.Ref](v, c.AddRef())
 	return FromClient[C](v, c), g, nil
@@ -136,12 +136,12 @@ func (g *Grant) Revoke(ctx context.Context) error {
 	case !narrowed.IsValid():
 	case g.host == v.ID():
 		if err := v.awaitSettled(ctx, func(settled func(error)) { v.revokeGuard(g.id, settled) }); err != nil {
-			return fmt.Errorf("vat: Revoke: %w", err)
+			return errcode.Wrapf("vat: Revoke: %w", err)
 		}
 	default:
 		if err := g.revokeBy(ctx, ToClient(v, narrowed)); err != nil {
 			if again := g.revokeBy(ctx, v.Bootstrap(ctx, g.host, g.addrs...)); again != nil {
-				return fmt.Errorf("vat: not revoked: %w; and by the bootstrap capability of the host: %w", err, again)
+				return errcode.Wrapf("vat: not revoked: %w; and by the bootstrap capability of the host: %w", err, again)
 			}
 		}
 	}

@@ -77,3 +77,16 @@ func TestRetryUntil(t *testing.T) {
 		}
 	})
 }
+
+// TestRetryKeepsType uses up all attempts. Programs read the error's type with exc.TypeOf, which doesn't unwrap.
+func TestRetryKeepsType(t *testing.T) {
+	for _, want := range []exc.Type{exc.Disconnected, exc.Overloaded} {
+		synctest.Test(t, func(t *testing.T) {
+			next, last := exc.New(exc.Disconnected, "", "lost"), &exc.Exception{Type: want, Cause: vat.NotRun}
+			err := vat.Retry(t.Context(), func() (err error) { err, next = next, last; return err })
+			if exc.TypeOf(err) != want || !errors.Is(err, last) || errors.Is(err, vat.NotRun) {
+				t.Errorf("Retry() = %v: %v, want %v with the last error, and without NotRun", exc.TypeOf(err), err, want)
+			}
+		})
+	}
+}
