@@ -35,7 +35,6 @@ var cases = []drive{
 	{"promise that breaks", caseBroken},
 	{"promise of the peer's, called meanwhile", casePromiseMeanwhile},
 	{"embargo of a promise", caseEmbargo},
-	{"embargo of a promise, called meanwhile", caseEmbargoMeanwhile},
 	{"embargo of results", caseEmbargoResults},
 	{"two promises at once", caseTwoPromises},
 	{"cancellation by context", caseCancel},
@@ -45,10 +44,13 @@ var cases = []drive{
 	{"tail call", caseForward},
 }
 
-// notByGo are the cases that fail if go-capnp's rpc makes the calls: its ReleaseFunc waits for the
-// results instead of canceling the call.
+// notByGo are the cases that fail if go-capnp's rpc makes the calls.
 var notByGo = []drive{
+	// Its ReleaseFunc waits for the results instead of canceling the call.
 	{"cancellation by release", caseRelease},
+	// It sends Disembargo before it redirects the promise. A concurrent call can follow the
+	// Disembargo, and later calls then overtake it.
+	{"embargo of a promise, called meanwhile", caseEmbargoMeanwhile},
 }
 
 // notOnGo are the cases that fail if go-capnp's rpc hosts the Probe: if a result holds two
