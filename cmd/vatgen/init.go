@@ -15,6 +15,10 @@ import (
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/starter"
 )
 
+const initUsage = `usage: vatgen init [DIR]
+Writes a program with a durable counter into DIR or the current directory. Outside a module, it creates one under
+example.com. To choose the module path, run "go mod init PATH" in the directory first.`
+
 // nextSteps has only commands that are the same in Unix shells, PowerShell and cmd.exe.
 const nextSteps = `
 Start a node%s. The first build takes a minute or two:
@@ -37,9 +41,7 @@ With --postgres ADDRESS, and its own --name and --data for each node, the same p
 // initProgram writes a new program, and prints the commands to run it.
 func initProgram(args []string, _ io.Reader, out io.Writer) error {
 	flags := flag.NewFlagSet("vatgen init", flag.ExitOnError)
-	flags.Usage = func() {
-		fmt.Fprintln(flags.Output(), "usage: vatgen init [DIR]\nWrites a program with a durable counter into DIR or the current directory, and creates a module if needed.")
-	}
+	flags.Usage = func() { fmt.Fprintln(flags.Output(), initUsage) }
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -59,6 +61,9 @@ func initProgram(args []string, _ io.Reader, out io.Writer) error {
 		return err
 	}
 	fmt.Fprintln(out, "Wrote", strings.Join(created, ", "))
+	if slices.Contains(created, "go.mod") {
+		fmt.Fprintln(out, `The module path in go.mod is a placeholder. To choose your own, run "go mod edit -module PATH".`)
+	}
 	if !slices.Contains(created, ".gitignore") {
 		fmt.Fprintln(out, "Kept your .gitignore. Data directories hold private keys: Git ignores those that the program creates, so add any others.")
 	}

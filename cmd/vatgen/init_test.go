@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -122,5 +123,22 @@ func TestInitRemovesFilesAfterError(t *testing.T) {
 	_, err := starter.Write(dir, starter.Vatwork{Dir: "../.."}, func(string) error { return full })
 	if files := filesIn(t, dir); err != full || len(files) > 0 {
 		t.Errorf("Write() = %v, and left %q", err, slices.Sorted(maps.Keys(files)))
+	}
+}
+
+// TestInitExplainsInvalidImportPath blames the module path or the directory, and suggests no flag, because init has none.
+func TestInitExplainsInvalidImportPath(t *testing.T) {
+	t.Setenv("GOWORK", "off")
+	for _, c := range []struct{ module, dir, want string }{
+		{`"my app"`, ".", "go mod edit -module"},
+		{`"my app"`, "server", "go mod edit -module"},
+		{"app", "my server", "rename the directory"},
+	} {
+		root := t.TempDir()
+		writeFiles(t, root, map[string]string{"go.mod": "module " + c.module + "\n\ngo 1.26.0\n"})
+		err := initProgram([]string{filepath.Join(root, c.dir)}, nil, io.Discard)
+		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), " -o") {
+			t.Errorf("init %q in the module %s = %v, want %q", c.dir, c.module, err, c.want)
+		}
 	}
 }

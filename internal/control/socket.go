@@ -107,8 +107,8 @@ type NotRunningError struct {
 }
 
 func (e *NotRunningError) Error() string {
-	return fmt.Sprintf("no node runs on %s: start one with: vatnode run --name NAME --data %s; "+
-		"if you have just started one, its log says why it ended (%v)", e.Folder, e.Folder, e.Err)
+	return fmt.Sprintf("no node runs on %s: start your program, as with \"go run .\"; if a node without your objects will do, "+
+		"start one with: vatnode run --name NAME --data %s; if you have just started one, its log says why it ended (%v)", e.Folder, e.Folder, e.Err)
 }
 
 func (e *NotRunningError) Unwrap() error { return e.Err }

@@ -508,7 +508,7 @@ func TestCommandWithoutNode(t *testing.T) {
 		t.Errorf("vatnode members: exit code %d, want %d", code, exitNotRunning)
 	}
 	folder := v.data("carol")
-	for _, want := range []string{"waiting up to 550ms for a node on " + folder, "start one with: vatnode run --name NAME --data " + folder} {
+	for _, want := range []string{"waiting up to 550ms for a node on " + folder, `"go run ."`, "start one with: vatnode run --name NAME --data " + folder} {
 		if !strings.Contains(said, want) {
 			t.Errorf("vatnode members said %q, want it to say %q", said, want)
 		}

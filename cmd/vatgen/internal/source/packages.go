@@ -160,7 +160,11 @@ func (p *packages) at(dir string, m module, file schema.Node, name string) (*mod
 		return x, nil
 	}
 	if err := checkImportPath(importPath); err != nil {
-		return nil, fmt.Errorf("%s: %w: rename the directory, or choose another one by vatgen -o", dir, err)
+		if checkImportPath(m.path) != nil {
+			return nil, fmt.Errorf("%s has an invalid module path: %w: change it, as in \"go mod edit -module example.com/app\"",
+				filepath.Join(m.dir, "go.mod"), err)
+		}
+		return nil, fmt.Errorf("%s: %w: rename the directory, or choose another one", dir, err)
 	}
 	x := handwritten(dir)
 	if name == "" && p.out == "" {
