@@ -8,8 +8,8 @@ import (
 
 // TestHelloWorldIsSmall limits the packages that every program with a node links.
 func TestHelloWorldIsSmall(t *testing.T) {
-	const maxPackages = 395 // of other modules and the standard library
-	list := exec.Command("go", "list", "-deps", "./examples/service")
+	const maxPackages = 171 // of other modules. The standard library's vary with the version of Go.
+	list := exec.Command("go", "list", "-deps", "-f", "{{if not (or .Standard .Module.Main)}}{{.ImportPath}}{{end}}", "./examples/service")
 	list.Dir = repository(t)
 	list.Env = append(list.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0")
 	out, err := list.Output()
@@ -19,7 +19,7 @@ func TestHelloWorldIsSmall(t *testing.T) {
 	if strings.Contains(string(out), "google.golang.org/grpc") {
 		t.Error("examples/service links gRPC: go mod why google.golang.org/grpc says why")
 	}
-	if n := len(strings.Fields(string(out))) - strings.Count(string(out), "github.com/vatwork/vatwork"); n > maxPackages {
-		t.Errorf("examples/service links %d packages, more than %d", n, maxPackages)
+	if n := len(strings.Fields(string(out))); n > maxPackages {
+		t.Errorf("examples/service links %d packages of other modules, more than %d", n, maxPackages)
 	}
 }
