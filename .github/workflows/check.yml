@@ -46,3 +46,14 @@ jobs:
       - name: Long checks
         if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: SCALE=5 ./check long
+
+  newest-go: # The README's two commands, with the latest release of Go.
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    container:
+      image: golang:latest
+      options: --init
+    steps:
+      - uses: actions/checkout@v7
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: NEWEST_GO=local ./check long_newest_go

@@ -61,7 +61,7 @@ func TestLongChecksResume(t *testing.T) {
 		t.Skip("needs git and bash 4")
 	}
 	folder := t.TempDir()
-	const setup = `mkdir .ci && touch .ci/released.sh && cp "$SCRIPT" . && printf '%s\n' 'check_long_a() { echo ran a; }' 'check_long_b() { echo ran b; eval "${B:-}"; }' >.ci/long.sh &&
+	const setup = `mkdir .ci && touch .ci/{newcomer,released}.sh && cp "$SCRIPT" . && printf '%s\n' 'check_long_a() { echo ran a; }' 'check_long_b() { echo ran b; eval "${B:-}"; }' >.ci/long.sh &&
 		git init -q && git config user.name test && git config user.email test@example.com && git add . && git commit -qm first`
 	for _, step := range []struct{ name, commands, want string }{
 		{"setup", setup, ""},
