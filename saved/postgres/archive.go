@@ -58,6 +58,9 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 	}
 	defer func() { go discard(conn) }() // That ends the transaction. It waits for a statement that was given up.
 	err = step(func(ctx context.Context, c connection) error {
+		if err := d.leaveTransaction(ctx, c); err != nil {
+			return err
+		}
 		return cmp.Or(c.exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY`), c.exec(ctx, withoutTimeouts),
 			c.queryRow(ctx, `SELECT `+serverColumns).Scan(&s.isReplica, &s.incarnation))
 	})

@@ -47,7 +47,9 @@ func (d *Database) Hold(ctx context.Context, node string) (saved.Held, error) {
 				if err == nil || ctx.Err() != nil {
 					return h, err
 				}
-				if errors.Is(err, errNoAnswer) {
+				if _, isOfPool := errors.AsType[poolTimeout](err); isOfPool {
+					d.log().Warn("a takeover got no connection to PostgreSQL", "store", d.store, "err", err)
+				} else if errors.Is(err, errNoAnswer) {
 					d.log().Warn("PostgreSQL does not confirm a takeover: is its synchronous standby connected?", "store", d.store)
 				}
 			}

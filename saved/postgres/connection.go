@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
@@ -62,10 +61,6 @@ func (c connection) exec(ctx context.Context, statement string, args ...any) err
 func asJSON[T fence | bid](rows []T) string {
 	text, _ := json.Marshal(rows) // It never fails for these types.
 	return string(text)
-}
-
-func isLibPQ(pool *sql.DB) bool {
-	return reflect.Indirect(reflect.ValueOf(pool.Driver())).Type().PkgPath() == "github.com/lib/pq"
 }
 
 var placeholder = regexp.MustCompile(`\$[0-9]+`)

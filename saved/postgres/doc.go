@@ -43,7 +43,15 @@
 // restore while nodes are running, use --single-transaction, or calls see empty tables meanwhile. Stop the nodes before you
 // change entries with DELETE, UPDATE or INSERT.
 //
-// Give the store its own pool if the program changes session settings such as search_path.
+// # Sharing a pool
+//
+// Give the store its own pool if you can. In a shared one, the program's queries can take all connections, so that the
+// node can't renew its lease, and session settings such as search_path apply to the store, too.
+//
+// The store never reads or writes inside the program's transactions. If it gets a connection on which a BEGIN statement
+// has left one open, it rolls that back and logs a warning. Transactions from BeginTx, or on a sql.Conn that the program
+// still holds, are unaffected. The check needs no round trip with lib/pq or pgx v5, even inside a wrapper that keeps the
+// driver.Conn in a field. With other drivers, it adds one or two round trips to each read and write.
 //
 // # Connection poolers
 //

@@ -34,6 +34,7 @@ type sqlState string
 
 const (
 	readOnlyTransaction        sqlState = "25006"
+	inFailedTransaction        sqlState = "25P02"
 	invalidStatementName       sqlState = "26000"
 	invalidSchemaName          sqlState = "3F000"
 	serializationFailure       sqlState = "40001"

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"sync/atomic"
 	"time"
 )
 
@@ -36,12 +35,12 @@ func await[T any](ctx context.Context, d *Database, timeout time.Duration, lost 
 	defer cancel()
 	var value, none T
 	var err error
-	var isDialing atomic.Bool
+	var wait acquisition
 	probed := d.pool.probed.Load()
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		value, err = f(context.WithValue(ctx, dialingKey{}, &isDialing))
+		value, err = f(context.WithValue(ctx, acquisitionKey{}, &wait))
 	}()
 	select {
 	case <-answered:
@@ -53,14 +52,18 @@ func await[T any](ctx context.Context, d *Database, timeout time.Duration, lost 
 	case <-lost:
 		return none, errLost
 	}
+	cause := context.Cause(ctx)
+	if errors.Is(cause, errNoAnswer) && wait.isWaiting.Load() {
+		cause = d.pool.explainWait()
+	}
 	// A timeout normally starts probeIdle, which empties the pool while it pings. A caller that arrives then dials, and
 	// can time out although the probe has returned a working connection. Such a caller skips probeIdle, because
 	// another probe would empty the pool for the next caller, and so on: a livelock.
-	hasMissedProbed := isDialing.Load() && d.pool.probed.Load() > probed
-	if errors.Is(context.Cause(ctx), errNoAnswer) && !hasMissedProbed {
+	hasMissedProbed := wait.isDialing.Load() && d.pool.probed.Load() > probed
+	if errors.Is(cause, errNoAnswer) && !hasMissedProbed {
 		d.pool.probeIdle(d.slotTakeover)
 	}
-	return none, context.Cause(ctx)
+	return none, cause
 }
 
 // retrying runs an operation until it no longer conflicts with other transactions. If it fails because of its connection, it runs again with another
@@ -84,17 +87,25 @@ func retrying[T any](ctx context.Context, d *Database, op operation[T]) (T, erro
 }
 
 // once runs an operation with a connection of the pool, and closes the connection if it fails. Otherwise the pool would keep the connection, which
-// may never work again: after a failover its server can be a read-only replica, and other users of the pool can leave settings or a failed
-// transaction behind.
+// may never work again: after a failover its server can be a read-only replica, and other users of the pool can leave settings behind.
 func once[T any](ctx context.Context, d *Database, op operation[T]) (value T, isConnected bool, err error) {
 	conn, err := d.pool.acquire(ctx)
 	if err != nil {
 		return value, false, err
 	}
+	var hasFailed bool
 	isInterrupted := d.pool.interruptible(ctx, conn, func(ctx context.Context) {
-		value, err = op(ctx, connection{conn, d.pool.isLibPQ})
+		c := connection{conn, d.pool.isLibPQ}
+		if err = d.leaveTransaction(ctx, c); err == nil {
+			value, err = op(ctx, c)
+		}
+		hasFailed = !isAnswer(err) && !isConflict(err)
+		if hasFailed && !isBroken(err) && lastStatus(conn) == statusUnknown {
+			// The driver may hide a pgxpool from discard. That pool closes connections that come back in a transaction.
+			_ = c.exec(ctx, `BEGIN`)
+		}
 	})
-	if isInterrupted || !isAnswer(err) && !isConflict(err) {
+	if isInterrupted || hasFailed {
 		discard(conn)
 	} else {
 		d.pool.release(conn)

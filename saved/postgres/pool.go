@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ type connector struct {
 	log     func() *slog.Logger
 
 	dials     atomic.Int32   // running calls of dial
+	connects  atomic.Int32   // those of them that began below the pool's limit, and so wait for the driver
 	spare     chan *sql.Conn // unbuffered; passes connections to callers of acquire whose own attempt is slow
 	isProbing atomic.Bool    // see probeIdle
 	probed    atomic.Int64   // how often probeIdle has released a working connection
@@ -34,21 +36,36 @@ const (
 	cancelGrace = 100 * time.Millisecond // how long a statement can still finish after its caller has left
 )
 
-// dialingKey is the context key of an *atomic.Bool, which acquire sets while its caller waits for a new connection. It
-// stays set if the context ends first.
-type dialingKey struct{}
+// An acquisition tells await what acquire is waiting for. Its flags stay set if the context ends first.
+type acquisition struct {
+	isWaiting atomic.Bool // The pool had no idle connection.
+	isDialing atomic.Bool // acquire has also started a dial.
+}
+
+// acquisitionKey is the context key of an *acquisition.
+type acquisitionKey struct{}
 
 // acquire returns a connection, which the caller passes to release or discard.
 //
 // Connecting continues after ctx ends, and a later caller gets the connection. If the first host of the address is
 // down, every attempt begins with the driver's connect_timeout, which can be longer than any statement may take.
 func (p *connector) acquire(ctx context.Context) (*sql.Conn, error) {
-	if p.Stats().Idle > 0 || p.dials.Load() >= maxDials {
+	if p.Stats().Idle > 0 {
 		return p.Conn(ctx)
 	}
-	if isDialing, ok := ctx.Value(dialingKey{}).(*atomic.Bool); ok {
-		isDialing.Store(true)
-		defer func() { isDialing.Store(ctx.Err() != nil) }()
+	mayDial := p.dials.Load() < maxDials
+	if wait, ok := ctx.Value(acquisitionKey{}).(*acquisition); ok {
+		wait.isWaiting.Store(true)
+		wait.isDialing.Store(mayDial)
+		defer func() {
+			if ctx.Err() == nil {
+				wait.isWaiting.Store(false)
+				wait.isDialing.Store(false)
+			}
+		}()
+	}
+	if !mayDial {
+		return p.Conn(ctx)
 	}
 	own, failed, left := make(chan *sql.Conn), make(chan error, 1), make(chan struct{})
 	defer close(left)
@@ -86,12 +103,48 @@ func (p *connector) acquire(ctx context.Context) (*sql.Conn, error) {
 func (p *connector) dial() (*sql.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 	defer cancel()
+	if !p.isFull() {
+		p.connects.Add(1)
+		defer p.connects.Add(-1)
+	}
 	defer time.AfterFunc(10*time.Second, func() {
 		p.warnSlow.Do(func() {
-			p.log().Warn("no connection to PostgreSQL after 10s: if its address has several hosts, add connect_timeout=2")
+			message := "no connection to PostgreSQL after 10s"
+			if !p.isExhausted() {
+				message += ": if its address has several hosts, add connect_timeout=2"
+			}
+			p.log().Warn(message, "err", p.explainWait())
 		})
 	}).Stop()
 	return p.Conn(ctx)
+}
+
+func (p *connector) isFull() bool {
+	s := p.Stats()
+	return s.MaxOpenConnections > 0 && s.InUse >= s.MaxOpenConnections
+}
+
+// isExhausted reports whether callers wait because of the pool's limit. Attempts to connect count toward that limit, so
+// an unreachable server fills the pool, too.
+func (p *connector) isExhausted() bool { return p.isFull() && p.connects.Load() == 0 }
+
+// A poolTimeout is handled like errNoAnswer, but names the pool as a cause.
+type poolTimeout string
+
+func (e poolTimeout) Error() string { return string(e) }
+func (e poolTimeout) Unwrap() error { return errNoAnswer }
+
+// explainWait returns the error for a caller that has waited too long for a connection.
+func (p *connector) explainWait() error {
+	switch {
+	case p.isExhausted():
+		return poolTimeout(fmt.Sprintf("the connection pool is exhausted (%d in use or connecting): "+
+			"give the store its own pool, or raise SetMaxOpenConns", p.Stats().MaxOpenConnections))
+	case p.isLibPQ:
+		return errNoAnswer
+	}
+	// To database/sql, waiting for a pgxpool looks like connecting.
+	return poolTimeout("timed out getting a connection: the server is unreachable, or the driver's own pool (such as a pgxpool) is exhausted")
 }
 
 // release gives a working connection to a waiting caller of acquire, or back to the pool.
@@ -105,6 +158,7 @@ func (p *connector) release(conn *sql.Conn) {
 
 // discard closes a connection instead of returning it to the pool.
 func discard(conn *sql.Conn) {
+	closePgx(conn)
 	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 	_ = conn.Close()
 }

@@ -170,6 +170,14 @@ type conn struct {
 
 // run runs a statement.
 func (c *conn) run(ctx context.Context, statement string, args []driver.NamedValue) (answer result, err error) {
+	// Package postgres sends these two only to drivers that it doesn't know. They get no delay or fault, so that
+	// simulations have the timing of lib/pq and pgx.
+	switch {
+	case strings.HasPrefix(statement, "SELECT transaction_timestamp()"):
+		return row(true, ""), nil
+	case statement == "BEGIN": // The connection is about to be closed.
+		return result{}, nil
+	}
 	if c.refuses(statement) {
 		time.Sleep(5 * time.Millisecond)
 		return answer, diskFull{}
