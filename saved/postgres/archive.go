@@ -57,12 +57,9 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 		return explain(err)
 	}
 	defer func() { go discard(conn) }() // That ends the transaction. It waits for a statement that was given up.
-	err = step(func(ctx context.Context, c connection) error {
-		if err := d.leaveTransaction(ctx, c); err != nil {
-			return err
-		}
-		return cmp.Or(c.exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY`), c.exec(ctx, withoutTimeouts),
-			c.queryRow(ctx, `SELECT `+serverColumns).Scan(&s.isReplica, &s.incarnation))
+	err = step(func(ctx context.Context, c connection) (err error) {
+		s, err = d.beginSnapshot(ctx, c)
+		return err
 	})
 	if err != nil && ctx.Err() == nil && isBroken(err) { // PgBouncer closes the connection, and lib/pq drops its message.
 		return fmt.Errorf("starting a transaction: %w: if the address is a pooler in statement mode, give --postgres that of the server", err)
@@ -96,6 +93,16 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 		return fmt.Errorf("%w: a replica cancels reads that delay its recovery: set hot_standby_feedback = on there, or use the primary", explain(err))
 	}
 	return explain(err)
+}
+
+// beginSnapshot begins the transaction of a snapshot, and returns the server on which it runs.
+func (d *Database) beginSnapshot(ctx context.Context, c connection) (s server, err error) {
+	if err := d.leaveTransaction(ctx, c); err != nil {
+		return s, err
+	}
+	err = cmp.Or(c.exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY`), c.exec(ctx, withoutTimeouts),
+		c.queryRow(ctx, `SELECT `+serverColumns).Scan(&s.isReplica, &s.incarnation))
+	return s, err
 }
 
 // kindFilter keeps the entries of a shard that can belong to the given kinds: those whose key has the kind behind its first
