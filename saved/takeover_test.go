@@ -19,8 +19,16 @@ import (
 var takeovers = flag.Int("takeovers", 0, "nodes that TestTakeover kills; 0: 2, or 8 in long tests")
 
 // TestTakeover kills one of four nodes at a random time. 9 of 10 of its objects answer within two seconds of fake time, and all within three.
+//
+// The others see the node's last renewal up to 0.28 seconds late, and then wait for 1.4 seconds. Removing the node, taking its
+// shards, loading and writing need several statements in a row, so only the second bound holds for a slow database.
 func TestTakeover(t *testing.T) {
 	longtests.Slow(t)
+	t.Run("fast database", func(t *testing.T) { testTakeover(t, 10*time.Millisecond, 2*time.Second) })
+	t.Run("slow database", func(t *testing.T) { testTakeover(t, 100*time.Millisecond, 3*time.Second) })
+}
+
+func testTakeover(t *testing.T, latency, wantMost time.Duration) {
 	var mu sync.Mutex
 	var all []time.Duration // until objects of the killed nodes answer
 	for seed := range uint64(cmp.Or(*takeovers, longtests.Pick(2, 8))) {
@@ -28,6 +36,9 @@ func TestTakeover(t *testing.T) {
 			for range 4 {
 				s.join()
 				time.Sleep(s.upTo(time.Second))
+			}
+			for _, n := range s.nodes {
+				n.link.SetLatency(latency)
 			}
 			s.awaitEven()
 			rooms := make([]chat.Room, 40)
@@ -61,8 +72,8 @@ func TestTakeover(t *testing.T) {
 	slices.Sort(all)
 	most, longest := all[(len(all)-1)*9/10], all[len(all)-1]
 	t.Logf("%d objects of killed nodes answer: median %v, 90%% %v, longest %v", len(all), all[len(all)/2], most, longest)
-	if most > 2*time.Second || longest > 3*time.Second {
-		t.Error("want 9 of 10 within two seconds, and all within three")
+	if most > wantMost || longest > 3*time.Second {
+		t.Errorf("want 9 of 10 within %v, and all within 3s", wantMost)
 	}
 }
 

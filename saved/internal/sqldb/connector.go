@@ -39,6 +39,13 @@ func (l *Connector) Connect(context.Context) (driver.Conn, error) {
 func (l *Connector) Driver() driver.Driver            { return l }
 func (l *Connector) Open(string) (driver.Conn, error) { return l.Connect(context.Background()) }
 
+// SetLatency sets the longest delay of a statement. The default is 1 ms, or 100 ms for one connector in four.
+func (l *Connector) SetLatency(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.latency = d
+}
+
 // Disturb makes the connector lose and delay statements for a while.
 func (l *Connector) Disturb(d time.Duration) {
 	l.mu.Lock()
