@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -46,6 +47,11 @@ func newTotal(l Limits) *total {
 	t := &total{limit: l.totalBytes(), isDefault: l.TotalBytes == 0}
 	t.err = exc.New(exc.Overloaded, "", fmt.Sprintf("Limits.TotalBytes allows %d for all connections together", t.limit))
 	return t
+}
+
+// hasRefused reports whether err stems from t.err. It compares texts, because the error may have passed through another node.
+func (t *total) hasRefused(err error) bool {
+	return err != nil && strings.Contains(err.Error(), t.err.Error())
 }
 
 // An account is one connection's part of a total. It counts the memory of the session's budget, and also what the connection's other
