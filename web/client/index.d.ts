@@ -27,8 +27,8 @@ export const connect: {
 /**
  * Returns a reference to what path returns, as in `live(store, store => store.open("plan.txt"))`.
  *
- * path runs now, and again for each new connection. If it just returns the result of a single call on its argument, and an overloaded server
- * refuses that after a reconnect, it is repeated about once a second.
+ * path runs now, for each new connection, and when the reference keeps failing as "disconnected" in retry or retryWithKey. If it just returns the
+ * result of a single call on its argument, it is also repeated after an overloaded server has refused that call.
  */
 export function live<Parent, Result>(parent: Parent, path: (parent: Parent) => Result): Awaited<Result>
 
@@ -36,10 +36,16 @@ export function live<Parent, Result>(parent: Parent, path: (parent: Parent) => R
  * Runs f, and runs it again while it fails as "disconnected", as in `retry(() => poll.watch(show))`.
  *
  * The call may have run, so use retry only for subscriptions and idempotent calls. After a disconnect, it also repeats a call that was refused as
- * "overloaded" before it ran. Any other error ends it, and so does a disposed reference. It backs off between attempts, and gives up after ten
- * in a row that failed within five seconds.
+ * "overloaded" before it ran. It also subscribes again if the node had no memory for a value to the call's callback. Any other error ends it, and
+ * so does a disposed reference. It backs off between attempts. Without a signal, it gives up after ten in a row that failed within five seconds.
  */
-export function retry<Result>(f: () => Result): Promise<Awaited<Result>>
+export function retry<Result>(f: () => Result, options?: {
+  /**
+   * Keeps retry trying until the signal is aborted. It then rejects with the signal's reason, and cancels the calls that f has made before its
+   * first await.
+   */
+  signal?: AbortSignal | null | undefined
+}): Promise<Awaited<Result>>
 
 /**
  * Is like retry, but the call takes effect at most once, as in `retryWithKey(poll, poll => poll.vote(1))`. ref must lead to a durable object.

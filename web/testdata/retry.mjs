@@ -148,12 +148,16 @@ using("room", "a disposed reference ends the loop", async room => {
   assert.equal(attempts, 1)
 })
 
-using("ticker", "the manual's function subscribes again, and unsubscribes", async ticker => {
-  const subscribe = new Function("retry", readFileSync("testdata/subscribe.js") + "return subscribe")(retry)
+using("ticker", "the manual's hook subscribes again, and unsubscribes", async ticker => {
+  const hook = new Function("retry", "useState", "useEffect", "ticker", readFileSync("testdata/subscribe.js") + "usePrice(ticker)")
   for (const cuts of [1, 0]) { // The last attempt begins without a connection, and then with one.
-    let onValue
+    let onValue, unsubscribe
     const value = () => new Promise(resolve => { onValue = resolve })
-    const unsubscribe = subscribe(ticker, () => onValue(), assert.ifError)
+    const setState = ({ error }) => error ? assert.ifError(error) : onValue()
+    hook(retry, state => [state, setState], effect => {
+      effect()() // as React's StrictMode does
+      unsubscribe = effect()
+    }, ticker)
     await value()
     if (cuts > 0) {
       socket.close()

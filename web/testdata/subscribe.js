@@ -1,9 +1,11 @@
-/** Subscribes until the returned function is called. */
-function subscribe(ticker, show, showError) {
-  let call, isStopped = false
-  retry(() => isStopped || (call = ticker.subscribe(show))).catch(error => isStopped || showError(error))
-  return () => {
-    isStopped = true        // ends the loop, also between two attempts
-    call[Symbol.dispose]()  // cancels the method on the server
-  }
+function usePrice(ticker) {
+  const [state, setState] = useState({})
+  useEffect(() => {
+    const controller = new AbortController()
+    const { signal } = controller
+    retry(() => ticker.subscribe(price => setState({ price })), { signal })
+      .catch(error => signal.aborted || setState({ error }))
+    return () => controller.abort()
+  }, [ticker])
+  return state
 }

@@ -47,6 +47,17 @@ test("retry renews a subscription any number of times", async t => {
   assert.equal(result, true)
 })
 
+for (const [name, error, options] of [
+  ["with a signal", lost, { signal: new AbortController().signal }],
+  ["while the node has no room for its values", Object.assign(failure("overloaded", "no room"), { callbackRefused: true })],
+]) {
+  test("retry outlasts ten quick failures " + name, async t => {
+    let n = 0
+    const { result, time } = await simulate(t, () => retry(() => ++n === 20 || Promise.reject(error), options))
+    assert.ok(result && time > 40_000, `${n} attempts in ${time} ms`)
+  })
+}
+
 test("retryWithKey gives up on a call that hangs", async t => {
   const { error, time } = await simulate(t, () => retryWithKey({}, () => new Promise(() => {})))
   assert.deepEqual([error.code, time], ["failed", 300_000])

@@ -98,3 +98,6 @@ const once: Uint8Array = (await retryWithKey(open, open => open.read(5))).data
 await retryWithKey(open, open => open.close())
 // @ts-expect-error
 const text: string = await retryWithKey(open, open => open.draw({}))
+const abortable: Shape = await retry(() => open.draw({}), { signal: AbortSignal.timeout(1000) })
+// @ts-expect-error
+await retry(() => open.draw({}), { signal: new AbortController() })

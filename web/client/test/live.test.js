@@ -1,0 +1,155 @@
+import assert from "node:assert/strict"
+import { live, retry } from "../index.js"
+import { withFolders } from "./folders.js"
+
+const open = (parent, name) => live(parent, parent => parent.open(name))
+const overloaded = call => assert.rejects(async () => await call, { code: "overloaded" })
+
+for (const [name, derive, call = folder => folder.read()] of [
+  ["one step", root => open(root, "a")],
+  ["three steps", root => open(open(open(root, "x"), "y"), "a")],
+  ["a field", root => live(live(root, root => root.find("a")), found => found.folder)],
+  ["an awaited field", root => live(live(root, root => root.find("a")), async found => (await found).folder)],
+  ["an alias", root => live(open(root, "a"), a => a)],
+  ["an async function", root => live(root, async root => await root.open("a"))],
+  ["a call after an await", root => open(root, "a"), async folder => { await null; return folder.read() }],
+  ["an argument", root => open(root, "a"), (folder, root) => root.ask(folder)],
+]) {
+  withFolders("retry fetches a broken live again: " + name, async ({ root, host, flush }) => {
+    const folder = derive(root)
+    await folder.read()
+    host.generation++
+    assert.equal(await retry(() => call(folder, root)), "a")
+    await flush()
+    assert.deepEqual([host.count("open a"), host.count("close a")], [2, 1])
+  })
+}
+
+withFolders("many loops share one fetch, which leaves a working live alone", async ({ root, host }) => {
+  const broken = open(root, "a")
+  await broken.read()
+  host.generation++
+  const working = open(root, "b")
+  await Promise.all(Array.from({ length: 10 }, () => retry(() => Promise.all([working.read(), broken.read()]))))
+  assert.deepEqual([host.count("open a"), host.count("open b")], [2, 1])
+})
+
+for (const [name, failures, call] of [
+  ["fails twice", 2, folder => folder.flaky()],
+  ["answers other calls", 4, async folder => { await folder.read(); await folder.flaky() }],
+  ["delivers values", 4, folder => folder.flaky(() => {})],
+]) {
+  withFolders("retry keeps a live that " + name, async ({ root, host }) => {
+    const folder = open(root, "a")
+    await folder.read()
+    host.failures = failures
+    await retry(() => call(folder))
+    assert.equal(host.count("open a"), 1)
+  })
+}
+
+for (const [name, path] of [
+  ["its argument", () => x => x],
+  ["its argument, asynchronously", () => async x => x],
+  ["another reference", parent => () => parent],
+  ["another reference, asynchronously", parent => async () => parent],
+  ["a duplicate", () => x => x.dup()],
+]) {
+  withFolders(`a live that returns ${name} leaves that usable`, async ({ root, host, flush }) => {
+    const folder = open(root, "a")
+    for (const [parent, text] of [[folder, "a"], [root, "root"]]) {
+      const same = live(parent, path(parent))
+      assert.equal(await same.read(), text)
+      same[Symbol.dispose]()
+      await flush()
+      assert.deepEqual([await parent.read(), await root.ask(parent)], [text, text])
+    }
+    folder[Symbol.dispose]()
+    await flush()
+    assert.deepEqual([host.count("open a"), host.count("close a")], [1, 1])
+  })
+}
+
+for (const [name, subscribe] of [
+  ["a call", folder => folder.watch(() => {})],
+  ["an async function", async folder => { await folder.watch(() => {}) }],
+  ["a pipelined call", folder => folder.open("c").watch(() => {}).then(() => {})],
+  ["a callback in a struct", folder => folder.watch({ show() {} })],
+]) {
+  withFolders("disposal ends a subscription of retry: " + name, async ({ root, running, flush }) => {
+    const parent = open(root, "a")
+    const [first, second] = [open(parent, "b"), open(parent, "b")]
+    const ends = [first, second].map(folder => assert.rejects(retry(() => subscribe(folder)), /reference was disposed/))
+    await flush()
+    for (const [i, reference] of [first, parent].entries()) {
+      reference[Symbol.dispose]()
+      await ends[i]
+      await flush()
+      assert.equal(running("watch"), 1 - i)
+    }
+  })
+}
+
+withFolders("disposal ends retry, but cancels no ordinary call, and none outside of retry", async ({ root, running, flush }) => {
+  const folder = open(root, "a")
+  await flush()
+  folder.watch(() => {})
+  const saving = retry(() => folder.save())
+  folder[Symbol.dispose]()
+  await assert.rejects(saving, /reference was disposed/)
+  await flush()
+  assert.deepEqual([running("save"), running("watch")], [1, 1])
+})
+
+withFolders("disposal during a pause ends only that reference's loop", async ({ server, root, flush }) => {
+  const folders = [open(root, "a"), open(root, "b")]
+  let isCut = false
+  const [kept, ended] = folders.map(folder => retry(() => isCut ? folder.read() : folder.save()))
+  await flush()
+  const cut = root.save().catch(() => { isCut = true })
+  server.cut()
+  await cut
+  await new Promise(setImmediate)
+  folders[1][Symbol.dispose]()
+  await assert.rejects(ended, /disposed/)
+  assert.equal(await kept, "a")
+})
+
+withFolders("retry's function can dispose of a live that it has used", async ({ root }) => {
+  assert.equal(await retry(() => {
+    const folder = open(root, "a")
+    return folder.read().finally(() => folder[Symbol.dispose]())
+  }), "a")
+})
+
+for (const [name, use] of [
+  ["a call", folder => folder.read()],
+  ["another live", folder => live(folder, x => x).read()],
+]) {
+  withFolders("a refused first fetch is repeated for " + name, async ({ root, host, flush }) => {
+    host.isFull = true
+    const folder = open(open(root, "a"), "b")
+    await overloaded(folder.read())
+    await flush()
+    host.isFull = false
+    assert.deepEqual(await Promise.all([use(folder), use(folder)]), ["b", "b"])
+    assert.deepEqual([host.count("open a"), host.count("open b")], [1, 1])
+  })
+}
+
+withFolders("a use repeats no fetch that may have run, and none after disposal", async ({ root, host, flush }) => {
+  host.isFull = true
+  const twoCalls = live(root, root => root.watch(() => {}) && root.open("a"))
+  const parent = open(root, "a")
+  live(parent, parent => root.watch(() => {}) && parent.open("b"))
+  const disposed = open(root, "a")
+  await flush()
+  host.isFull = false
+  await overloaded(twoCalls.read())
+  await overloaded(parent.read())
+  const call = disposed.read()
+  disposed[Symbol.dispose]()
+  await assert.rejects(async () => await call, /disposed/)
+  await flush()
+  assert.deepEqual([host.count("watch"), host.count("open a")], [2, 0])
+})
