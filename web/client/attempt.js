@@ -69,6 +69,8 @@ class Call {
   source
   passed // the sources of its arguments
   hasCallback = false // is set only during an attempt
+  isDirect // its target is the reference itself, so its error can't be that of an earlier call or of map()
+  error // if it is lost
   promise
 
   constructor(source, args, send) {
@@ -104,6 +106,7 @@ class Call {
       const isLost = error?.code === "disconnected"
       this.#advance(isLost ? "lost" : "finished")
       if (isLost) {
+        this.error = error
         lostCalls.set(error, this)
       }
       throw error
@@ -144,6 +147,7 @@ function containsCallback(value, seen = new Set()) {
 export function observe(stub, source, call) {
   const start = (args, send) => {
     const next = new Call(source, args, send)
+    next.isDirect = !call && send === stub
     if (!call?.hasCallback) {
       currentAttempt?.calls.delete(call)
     }

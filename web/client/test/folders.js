@@ -4,13 +4,15 @@ import { connect } from "../index.js"
 import { failure } from "../reference.js"
 import { Server } from "./server.js"
 
+const nodeError = reason => Object.assign(failure("disconnected", reason), { reason })
+
 /** A Host has the state of all folders. */
 class Host {
   calls = []
   watchers = []
   generation = 0 // Incrementing it breaks all folders except the root, as the restart of another node does.
   isFull = false
-  failures = 0 // how many more calls of flaky fail
+  failures = 0 // how many more calls of flaky or mount fail
 
   count(call) {
     return this.calls.filter(x => x === call).length
@@ -31,7 +33,7 @@ class Folder extends RpcTarget {
 
   #begin(call) {
     if (this.#name !== "root" && this.#generation !== this.#host.generation) {
-      throw failure("disconnected", "the host has restarted")
+      throw Object.assign(nodeError("the host has restarted"), { errorCode: "not run" })
     }
     this.#host.calls.push(call)
   }
@@ -44,6 +46,14 @@ class Folder extends RpcTarget {
     return new Folder(this.#host, name)
   }
 
+  /** Runs, but fails while a service that it needs is down. */
+  mount(name) {
+    if (this.#host.failures-- > 0) {
+      throw nodeError("the disk is away")
+    }
+    return this.find(name)
+  }
+
   find(name) {
     return { folder: this.open(name) }
   }
@@ -54,7 +64,8 @@ class Folder extends RpcTarget {
   }
 
   ask(folder) {
-    return folder.read()
+    this.#begin("ask")
+    return folder.read().catch(error => { throw Object.assign(error, { errorCode: undefined }) }) // A method's error never says "not run".
   }
 
   async flaky(show) {

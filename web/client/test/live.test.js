@@ -38,6 +38,7 @@ for (const [name, failures, call] of [
   ["fails twice", 2, folder => folder.flaky()],
   ["answers other calls", 4, async folder => { await folder.read(); await folder.flaky() }],
   ["delivers values", 4, folder => folder.flaky(() => {})],
+  ["has a method that keeps returning disconnected", 3, folder => folder.mount("b")],
 ]) {
   withFolders("retry keeps a live that " + name, async ({ root, host }) => {
     const folder = open(root, "a")
@@ -152,4 +153,22 @@ withFolders("a use repeats no fetch that may have run, and none after disposal",
   await assert.rejects(async () => await call, /disposed/)
   await flush()
   assert.deepEqual([host.count("watch"), host.count("open a")], [2, 0])
+})
+
+withFolders("retry repeats a fetch that failed in its method, and keeps the working parent", async ({ root, host }) => {
+  host.failures = 1
+  const folder = live(live(open(root, "a"), a => a.mount("b")), found => found.folder)
+  await assert.rejects(async () => await folder.read(), /disk is away/)
+  assert.equal(await retry(() => folder.read()), "b")
+  assert.equal(host.count("open a"), 1)
+})
+
+withFolders("retry keeps a working live that is passed to a broken one", async ({ root, host }) => {
+  const broken = open(root, "a")
+  await broken.read()
+  host.generation++
+  const working = open(root, "b")
+  await working.read()
+  assert.equal(await retry(() => broken.ask(working)), "b")
+  assert.equal(host.count("open b"), 1)
 })
