@@ -172,3 +172,30 @@ withFolders("retry keeps a working live that is passed to a broken one", async (
   assert.equal(await retry(() => broken.ask(working)), "b")
   assert.equal(host.count("open b"), 1)
 })
+
+for (const [name, use] of [
+  ["its result", folder => Promise.race([folder.save(), folder.read()])],
+  ["its error", (folder, host) => host.failures > 0 ? Promise.all([folder.save(), folder.flaky()]) : folder.read()],
+]) {
+  withFolders("a function that disposes of its own live while a call runs keeps " + name, async ({ root, host }) => {
+    host.failures = 1
+    assert.equal(await retry(async () => {
+      const folder = open(root, "a")
+      try {
+        return await use(folder, host)
+      } finally {
+        folder[Symbol.dispose]()
+      }
+    }), "a")
+  })
+}
+
+withFolders("disposal ends a subscription on a live that retry's function has made", async ({ root, running, flush }) => {
+  let folder
+  const end = assert.rejects(retry(() => (folder ??= open(root, "a")).watch(() => {})), /reference was disposed/)
+  await flush()
+  folder[Symbol.dispose]()
+  await end
+  await flush()
+  assert.equal(running("watch"), 0)
+})
