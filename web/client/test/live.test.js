@@ -199,3 +199,12 @@ withFolders("disposal ends a subscription on a live that retry's function has ma
   await flush()
   assert.equal(running("watch"), 0)
 })
+
+withFolders("disposing of a live whose result contains the main object keeps the connection", async ({ root, host, flush }) => {
+  open(root, "a")
+  const both = live(root, root => ({ root, folder: root.open("b") }))
+  await both.folder.read()
+  both[Symbol.dispose]()
+  await flush()
+  assert.equal(host.count("open a"), 1)
+})
