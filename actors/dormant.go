@@ -16,7 +16,8 @@ const lazyShutdownLimit = 30 * time.Second // how long a call waits for a persis
 // An activated holds what the lazy constructor has made for a scope. Host.mu guards it.
 type activated struct {
 	lazy.Activation
-	callbacks int32 // those of Instance.running that are the scope's callbacks
+	callbacks   int32 // those of Instance.running that are the scope's callbacks
+	holdsTimers bool  // see lazy.Actor.HoldTimers
 }
 
 // A lazyInstance is the scope of an instance that begins dormant.
@@ -29,6 +30,7 @@ func (l *lazyInstance) Activate(caller, ctx context.Context) (lazy.Activation, e
 		switch {
 		case l.activated != nil:
 			a := l.activated.Activation
+			l.activated.holdsTimers = false // The method may wait for a timer.
 			h.mu.Unlock()
 			return a, nil
 		case h.instance != x || h.state > dormant:
@@ -169,6 +171,25 @@ func (l *lazyHost) Discard() <-chan struct{} {
 		return nil
 	}
 	return (*Host)(l).deactivateLocked(true)
+}
+
+func (l *lazyHost) HoldTimers(holds bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if x := l.instance; x != nil && x.scope != nil && x.scope.activated != nil {
+		x.scope.activated.holdsTimers = holds
+	}
+}
+
+// holdsTimers reports whether the scope's timers and monitors are postponed.
+func (s *Scope) holdsTimers() bool {
+	h := s.Host()
+	if !h.isLazy {
+		return false
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return s.activated != nil && s.activated.holdsTimers
 }
 
 func (l *lazyHost) Instance(ctx context.Context) lazy.Instance { return (*lazyInstance)(ScopeOf(ctx)) }

@@ -80,7 +80,7 @@ func (a *alarm) wait(begin func() (stop func())) {
 	}
 }
 
-// retryAfter is the shortest time by which a stopping vat postpones a timer.
+// retryAfter is the shortest time by which a stopping vat or a leaving shard postpones a timer.
 const retryAfter = 10 * time.Millisecond
 
 // waitFor calls ring after d, or when a stopping vat admits callbacks again.
@@ -107,7 +107,12 @@ func (a *alarm) ring(m *capnp.Method, f func(context.Context)) {
 		a.mu.Lock()
 		isCanceled := a.isCanceled
 		a.mu.Unlock()
-		if !isCanceled && !a.scope.Host().closing.Load() { // Overlapping timers would keep a released actor alive.
+		switch {
+		case isCanceled, a.scope.Host().closing.Load(): // Overlapping timers would keep a released actor alive.
+		case a.scope.holdsTimers():
+			a.endWait()
+			a.waitFor(retryAfter, 0, func() { a.ring(m, f) })
+		default:
 			f(ctx)
 		}
 	})

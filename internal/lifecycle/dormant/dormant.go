@@ -103,6 +103,8 @@ type Actor interface {
 	Deactivate(inTurn bool) (Usage, <-chan struct{})
 	// Discard is like Deactivate, whatever the usage, but neither cancels running methods nor waits for them.
 	Discard() <-chan struct{}
+	// HoldTimers sets whether the current activation's timers and monitors are postponed. The next call resumes them.
+	HoldTimers(holds bool)
 	// Instance returns the instance whose method runs with ctx.
 	Instance(ctx context.Context) Instance
 }

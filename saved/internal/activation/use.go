@@ -40,6 +40,9 @@ func (o *Object) EndCallbacks() {
 	}
 }
 
+// HoldTimers sets whether the object's timers and monitors are postponed. Its next call resumes them.
+func (o *Object) HoldTimers(holds bool) { o.actor.HoldTimers(holds) }
+
 // DeactivateIfIdle begins to deactivate an object without calls. Call it with AfterQueued, like EndCallbacks.
 func (o *Object) DeactivateIfIdle() {
 	if !o.HasCalls() {
