@@ -79,7 +79,9 @@ func WithWake(methods []server.Method, handle func(ctx context.Context, reminder
 			return err
 		}
 		defer end()
-		return handle(context.WithValue(ctx, reminderKey{}, &Reminder{Name: reminder, Due: due}), reminder)
+		ctx, endAttempt := Of(ctx).beginAttempt(ctx, Reminder{Name: reminder, Due: due})
+		defer endAttempt()
+		return handle(ctx, reminder)
 	}
 	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, call *server.Call) error {
 		name, err := call.Args().Ptr(0)

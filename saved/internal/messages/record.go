@@ -182,11 +182,11 @@ func fits(pairs []string, keys, bytes int) bool {
 }
 
 // splitKey separates the idempotency key, or "", from the other metadata. It also drops the header of a delivery, which
-// a hook may have copied from the sender's own message.
+// a hook may have copied from the sender's own message, and a reminder's mark, because a message isn't part of its run.
 func splitKey(pairs []string) (others []string, key string) {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		switch pairs[i] {
-		case capability.DeliveryHeader:
+		case capability.DeliveryHeader, activation.ReminderHeader:
 		case capability.IdempotencyHeader:
 			key = pairs[i+1]
 		default:
