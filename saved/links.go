@@ -23,9 +23,9 @@ func SaveLink(ctx context.Context, at vatwork.Finder, kind, key string, all ...T
 // RevokeLink is like [Store.Revoke], for any cluster member. uri must refer to a durable object. It waits up to five seconds
 // for a node that has the store, and then fails as disconnected. To outlast a failover, call it in [vat.Retry].
 //
-// uri can also be a grant's link or a derived link, which the object's node revokes. If that node is restarting, or no node
-// serves the object's kind, RevokeLink can fail with [vat.NoSuchName]. vat.Retry doesn't retry that error, and the link
-// stays valid until a later call succeeds.
+// uri can also be a grant's link or a derived link, which the object's node revokes. If no node serves the object's kind,
+// RevokeLink fails with [vat.NoSuchName], and the link stays valid until a later call succeeds. That error is disconnected, too,
+// if this node has seen another one serve the kind in the last ten minutes, unless a graceful stop waits for the call.
 func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 	return references.RevokeLink(withoutKey(ctx), at, uri)
 }

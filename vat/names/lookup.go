@@ -107,7 +107,7 @@ func (r *Registry) lookupHost(ctx context.Context, q query) (offer, error) {
 		case isMissing && r.cfg.HasLeft():
 			return r.lookupElsewhere(ctx, q)
 		case len(choices) == 0:
-			return offer{Record: Record{Name: q.name}}, noSuchName(q.name)
+			return offer{Record: Record{Name: q.name}}, r.missing(q.name)
 		case choices[0].State == Gone:
 			return offer{Record: choices[0]}, disconnected("%q is gone: %v", q.name, choices[0].reason())
 		}
@@ -214,6 +214,7 @@ func (r *Registry) get(ctx context.Context, found Record, q query) (offer, error
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.table.forget(found)
+	r.kinds.note(found.Name)
 	r.changedLocked(found.Name)
 	return offer{}, nil
 }

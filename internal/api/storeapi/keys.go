@@ -29,6 +29,9 @@ const ClosingHeader = "vatwork-closing"
 // GroupName returns the name under which all nodes publish their Host that serve a kind.
 func GroupName(kind string) string { return "objects/" + kind }
 
+// WasServedID is the ID of an exception detail. It marks the NoSuchName of a kind that another member has recently served.
+const WasServedID = 0x93b6e0d47a1c58f2
+
 // HostName returns the name under which a node publishes its Host.
 func HostName(node string) string { return "objects@" + node }
 

@@ -127,6 +127,9 @@ func (k *Kind) ask(ctx context.Context, last answer, seen uint64) (now answer, e
 	}
 	try := func(ctx context.Context, i int) (answer, error) { return k.askOne(ctx, all[i], seen) }
 	for r := range syncutil.Attempts(ctx, len(all), 0, try, func(answer) {}) {
+		if err != nil && r.Index > 0 && errors.Is(r.Err, vat.NoSuchName) { // Only the group's error says whether the kind is served.
+			continue
+		}
 		if now, err = r.Value, r.Err; err == nil {
 			break
 		}
