@@ -304,7 +304,7 @@ func TestShutdownCountsOnce(t *testing.T) {
 			relay.Connect(vat.ToClient(proxy.Vat, tr.from("proxy", x)))
 			atProxy := &troupe{world: tr.world, vat: proxy.Vat}
 			tr.begin(atProxy.from("bob", relayed), "hang")
-		}, "1 call in flight: @0xb329c2347609f1e8.@0 from bob" + deadline}, // A proxy knows no name.
+		}, "1 call in flight: @0xb329c2347609f1e8.@0 (not in Config.Schemas) from bob that this vat only passes on to alice" + deadline}, // A proxy knows no name.
 		"received messages": {"alice", func(tr *troupe, x greeting.Greeter) {
 			remote := tr.from("bob", x)
 			warmUp(tr, remote)

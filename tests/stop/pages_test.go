@@ -238,6 +238,22 @@ func TestPageSubscriptionOutlastsWork(t *testing.T) {
 	}
 }
 
+// TestCutOffPageCallIsNamed stops a node while a page waits for a method that outlasts the grace period.
+func TestCutOffPageCallIsNamed(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		front := s.Start("front")
+		p := s.openPage(front, ticker.TickerFunc(func(ctx context.Context, _ ticker.Subscriber) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}), 1)
+		err := front.Close()
+		if _, methods, _ := strings.Cut(fmt.Sprint(err), "pages are waiting for "); !strings.Contains(methods, "subscribe)") {
+			t.Errorf("Close = %v, want the page's method", err)
+		}
+		<-p.closed
+	})
+}
+
 // TestPageSubscriptionEndsInShortGrace leaves no time for the backlog.
 func TestPageSubscriptionEndsInShortGrace(t *testing.T) {
 	simulateStop(t, func(s stopTest) {

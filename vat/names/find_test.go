@@ -17,6 +17,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -355,6 +356,26 @@ func TestFindState(t *testing.T) {
 		}
 		g.Release()
 		stop()
+	})
+}
+
+// TestFindLogsLinkWithoutInternalName waits for the name through which links are restored, which the program never uses.
+func TestFindLogsLinkWithoutInternalName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := newTestCluster(t, "a")
+		defer tc.close()
+		var log bytes.Buffer
+		client := tc.startVat("client", vat.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		directory := func() Directory { return Directory(client.vat.Bootstrap(t.Context(), id("down"))) }
+		g := Find[greeting.Greeter](client.vat, directory, storeapi.GrantsName)
+		defer g.Release()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_ = Ready(ctx, g)
+		synctest.Wait()
+		if text := log.String(); !strings.Contains(text, "cannot reach a node") || strings.Contains(text, storeapi.GrantsName) {
+			t.Errorf("the log has:\n%s", text)
+		}
 	})
 }
 

@@ -57,7 +57,15 @@ func (ps *Peers) groupCalls() (groups []*callGroup) {
 		route  string
 	}
 	byKey, isListed := map[key]*callGroup{}, map[*session.Response]bool{}
-	add := func(calls []session.OpenCall, route string) {
+	work, passedTo := ps.cfg.Core.ReceivedWork(), map[*session.Response]rpc.VatID{}
+	for _, s := range ps.cfg.Core.Sessions() {
+		sent, _ := work.InFlight(s)
+		for _, c := range sent {
+			passedTo[c.Results] = s.Peer()
+		}
+	}
+	delete(passedTo, nil)
+	add := func(calls []session.OpenCall, routeOf func(session.OpenCall) string) {
 		for _, c := range calls {
 			count, named := 1, (func() capnp.Method)(nil)
 			if c.Results != nil && ps.cfg.DescribeCall != nil {
@@ -67,6 +75,7 @@ func (ps *Peers) groupCalls() (groups []*callGroup) {
 				continue
 			}
 			isListed[c.Results] = c.Results != nil
+			route := routeOf(c)
 			g := byKey[key{c.Method, route}]
 			if g == nil {
 				g = &callGroup{method: c.Method, route: route}
@@ -77,18 +86,28 @@ func (ps *Peers) groupCalls() (groups []*callGroup) {
 			}
 		}
 	}
-	work := ps.cfg.Core.ReceivedWork()
 	for _, s := range ps.cfg.Core.Sessions() {
 		_, received := work.InFlight(s)
-		add(received, " from "+ps.NameOf(s.Peer()))
+		add(received, func(c session.OpenCall) string { return ps.route(s.Peer(), passedTo[c.Results]) })
 	}
 	for _, s := range ps.cfg.Core.Sessions() {
 		sent, _ := work.InFlight(s)
 		// The engine counts the messages of its batches. An empty batch only asks whether the peer takes them.
 		sent = slices.DeleteFunc(sent, func(c session.OpenCall) bool { return c.Method.Interface == vatnet.Batch_TypeID })
-		add(sent, " to "+ps.NameOf(s.Peer()))
+		add(sent, func(c session.OpenCall) string { return ps.route(c.Caller, s.Peer()) })
 	}
 	return groups
+}
+
+// route describes the way of a call, in a turn. An empty ID stands for this vat.
+func (ps *Peers) route(from, to rpc.VatID) string {
+	switch {
+	case to == "":
+		return " from " + ps.NameOf(from)
+	case from == "":
+		return " to " + ps.NameOf(to)
+	}
+	return " from " + ps.NameOf(from) + " that this vat only passes on to " + ps.NameOf(to)
 }
 
 // describe names the method of g. Callers and objects know the names of their methods even if the vat has no schema.
@@ -105,6 +124,9 @@ func (ps *Peers) describe(g *callGroup) string {
 		what = named.String()
 	case g.method != rpc.Method{}:
 		what = ps.cfg.MethodName(g.method)
+		if strings.HasPrefix(what, "@0x") {
+			what += " (not in Config.Schemas)"
+		}
 	}
 	if g.count > 1 {
 		return fmt.Sprintf("%d calls of %s", g.count, what)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -21,7 +22,7 @@ func (r *run) leftover(ctx context.Context, admitted uint64) error {
 	texts := append([]string{r.cfg.InFlight()}, r.leftInMailboxes(admitted)...)
 	texts = append(texts, r.survey().describeCallbacks())
 	if holds > 0 {
-		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight", holds))
+		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight%s", holds, r.describePageCalls()))
 	}
 	if n := held.awaited() - holds; n > 0 {
 		texts = append(texts, fmt.Sprintf("%d calls were waiting for a host", n))
@@ -34,6 +35,21 @@ func (r *run) leftover(ctx context.Context, admitted uint64) error {
 	}
 	r.isCounted = len(errs) > 0
 	return errors.Join(errs...)
+}
+
+// describePageCalls names the methods that pages are waiting for, in parentheses. It returns "" if there are none.
+func (q *Sequence) describePageCalls() string {
+	var methods []string
+	q.loop.Run(func() {
+		for _, w := range q.engine.PageCalls() {
+			methods = append(methods, w.Title())
+		}
+	})
+	if len(methods) == 0 {
+		return ""
+	}
+	slices.Sort(methods)
+	return " (pages are waiting for " + strings.Join(slices.Compact(methods), ", ") + ")"
 }
 
 // leftInMailboxes describes the work in mailboxes that a stop cuts off: everything that survey waits for, except for running
