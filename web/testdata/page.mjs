@@ -226,6 +226,7 @@ const tests = {
 		await rejects(library.open("x").title, "only its methods can be called")
 		await rejects(library.open, "only its methods can be called")
 		await rejects(library(5), "an object of Go is no function")
+		await rejects(library(undefined), "setState(() => reference)")
 	},
 
 	// A callback outlives the call that has passed it, and breaks with the connection.

@@ -93,7 +93,7 @@ using("library", "a live reference takes keys", async library => {
 
 using("library", "errors say what to do", async library => {
   await assert.rejects(retryWithKey(library, library => library.add(1, 2)), { errorCode: unsupported, message: /PublishFor.*wrapper/ })
-  await assert.rejects(retryWithKey(library, library => library.open("a").write("b")), { errorCode: unsupported, message: /with live/ })
+  await assert.rejects(retryWithKey(library, library => library.open("a").write("b")), { errorCode: unsupported, message: /with live(?!.*PublishFor)/ })
   await assert.rejects(retryWithKey(() => library.add(1, 2)), TypeError)
 })
 
