@@ -2,10 +2,14 @@ package vatwork
 
 import (
 	"errors"
+	"fmt"
+	"net"
+	"strconv"
 	"syscall"
 
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/node/datadir"
+	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
 )
@@ -55,4 +59,26 @@ func (n *Node) tryAddresses(lists datadir.Lists, isRunning bool) (err error) {
 		return err
 	}
 	return nil
+}
+
+// checkListen validates Listen and Advertise.
+func (c *ClientConfig) checkListen() (err error) {
+	_, port, _ := net.SplitHostPort(c.Listen)
+	_, badPort := strconv.ParseUint(port, 10, 16)
+	switch {
+	case c.Listen == "" && c.Advertise != "":
+		err = setting.Errorf("{Advertise} needs {Listen}")
+	case c.Listen == "":
+	case c.Data != "":
+		err = setting.Errorf("{Listen} needs {Nodes}: with {Data}, all calls go through the local node")
+	case badPort != nil:
+		err = setting.Errorf("{Listen} %s: want a host and a port, such as 192.0.2.1:7100, [2001:db8::1]:7100 or :7100", c.Listen)
+	case c.Advertise != "":
+		_, err = setting.CheckAdvertised("{Advertise}", c.Advertise, "{Listen}", c.Listen)
+	}
+	return err
+}
+
+func explainClientSetting(err error) error {
+	return fmt.Errorf("vatwork: %w", setting.Named(err, func(field string) string { return "ClientConfig." + field }))
 }

@@ -75,7 +75,7 @@ func GuestOf(ctx context.Context) *Guest {
 	return nil
 }
 
-// DialsOnly reports whether the peer claims to have no listening address. ctx must come from Config.Admit.
+// DialsOnly reports whether the peer claims to be a client, or to have no address. ctx must come from Config.Admit.
 //
 // Deprecated: It is exported only for Vatwork's own packages.
 func DialsOnly(ctx context.Context) bool {

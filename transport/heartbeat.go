@@ -7,7 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 )
 
-// A vat that listens nowhere isn't a cluster member, so gossip doesn't tell it when a peer hangs. Nor does TCP, because the
+// A client isn't a cluster member, so gossip doesn't tell it when a peer hangs. Nor does TCP, because the
 // peer's kernel still answers. So its peers send it heartbeats. Unlike answers to pings, they don't wait behind the vat's
 // own upload on a slow link.
 //

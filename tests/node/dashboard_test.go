@@ -158,3 +158,17 @@ func TestPageToken(t *testing.T) {
 		t.Errorf("Validate() = %v, want that a page beyond loopback needs a token", err)
 	}
 }
+
+// TestPageShowsClientName checks that a client's own name appears beside its ID, and can't add markup.
+func TestPageShowsClientName(t *testing.T) {
+	n, _ := start(t, configure(t, "alice", withPage, func(c *vatwork.Config) { c.Open = true }))
+	address := string(n.Vat().ID()) + "@" + n.Vat().Addrs()[0]
+	client, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{Name: "<i>builder", Nodes: []string{address}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if text, want := pageAt(t, n, "/"), client.Vat().ID().Short()+" “<bdi>&lt;i&gt;builder</bdi>”"; !strings.Contains(text, want) {
+		t.Errorf("the page has no %q:\n%s", want, text)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -35,6 +36,17 @@ func (r *Registry) isMember(id transport.VatID) bool {
 	}
 	x.assumeDirectory() // since it calls ours
 	return true
+}
+
+// Has implements memberapi.MembersServer.
+func (s *directoryServer) Has(_ context.Context, id string) (bool, error) {
+	select {
+	case <-s.registry.ready:
+		has := parts.Of(s.registry.vat).HasMember
+		return has != nil && has(id), nil
+	default:
+		return false, fault.ErrorOf(rpc.Disconnect("the node is starting"))
+	}
 }
 
 // Claim implements directoryapi.PeerServer.

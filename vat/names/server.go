@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/memberapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -65,6 +66,9 @@ func (r *Registry) bootstrap(peer transport.VatID, own ownNames) capnp.Client {
 	}
 	// A client that is not a member watches the directory, and moves to another node when this one stops.
 	methods = vatnet.Watched_Methods(methods, r.hostServer)
+	if own.find != nil {
+		methods = memberapi.MembersMethods(methods, s)
+	}
 	if !own.areAll && r.cfg.Methods != nil {
 		methods = append(methods, r.cfg.Methods(peer)...)
 	}

@@ -38,7 +38,8 @@ type memberRow struct {
 	Rates    rates
 	Trip     time.Duration // 0 if not known
 	IsSelf   bool
-	IsSilent bool // it shares nothing
+	IsSilent bool   // it shares nothing
+	OwnName  string // the name that a client gives itself, which nobody has verified
 }
 
 // A loss is a group of members that failed soon after each other. The cause may be the network.
@@ -73,7 +74,7 @@ func (p *Page) clusterView(r *http.Request) any {
 				rates.Received = float64(told.Sent)
 			}
 		}
-		return memberRow{m, sessions[m.ID], rates, latest.trips[m.ID].Took, m.ID == p.cfg.ID, answers[m.ID].latest == answerSilent}
+		return memberRow{m, sessions[m.ID], rates, latest.trips[m.ID].Took, m.ID == p.cfg.ID, answers[m.ID].latest == answerSilent, ""}
 	}
 	known := map[transport.VatID]cluster.Member{}
 	var failed []cluster.Member
@@ -88,7 +89,9 @@ func (p *Page) clusterView(r *http.Request) any {
 	slices.SortStableFunc(d.Members, func(a, b memberRow) int { return cmp.Compare(a.rank(), b.rank()) })
 	for _, x := range latest.sessions {
 		if _, isKnown := known[x.Peer]; !isKnown {
-			d.Others = append(d.Others, row(cluster.Member{ID: x.Peer, Name: p.called(x.Peer)}))
+			other := row(cluster.Member{ID: x.Peer, Name: p.called(x.Peer)})
+			other.OwnName = latest.peerNames[string(x.Peer)]
+			d.Others = append(d.Others, other)
 		}
 	}
 	pairs := pairsOf(known, answers)

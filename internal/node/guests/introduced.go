@@ -9,7 +9,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 )
 
-// A Host is the vat of a node.
+// A Host is the vat of a node, or of a client that listens.
 type Host interface {
 	parts.Vat
 

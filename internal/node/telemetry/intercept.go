@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/memberapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/control/benchmark"
@@ -29,7 +30,7 @@ func init() {
 		benchmark.MemberMethods(nil, nil), benchmark.BrokerMethods(nil, nil), benchmark.TargetMethods(nil, nil), benchmark.RunMethods(nil, nil),
 		directoryapi.PeerMethods(nil, nil), directoryapi.PublicationMethods(nil, nil), directoryapi.WatcherMethods(nil, nil),
 		storeapi.HostMethods(nil, nil), storeapi.SlotMethods(nil, nil), storeapi.StoreMethods(nil, nil), storeapi.AdminMethods(nil, nil),
-		storeapi.GrantsMethods(nil, nil)) {
+		storeapi.GrantsMethods(nil, nil), memberapi.MembersMethods(nil, nil)) {
 		internalInterfaces[m.InterfaceID] = true
 	}
 }

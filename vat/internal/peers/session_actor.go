@@ -76,10 +76,24 @@ func (ps *Peers) LabelOf(id rpc.VatID, own string) string {
 	if !isCluster {
 		return own
 	}
-	if name := members.NameOf(transport.VatID(id)); name != "" || own == "" {
+	switch name := members.NameOf(transport.VatID(id)); {
+	case name == id.Short() && own != "": // A client knows its cluster's members only by ID.
+		return own
+	case name != "" || own == "":
 		return name
 	}
 	return fmt.Sprintf("%q, no member", own)
+}
+
+// Names returns the names that the connected peers give themselves, by ID.
+func (ps *Peers) Names() map[string]string {
+	names := map[string]string{}
+	ps.loop.Run(func() {
+		for id, p := range ps.live {
+			names[string(id)] = p.hello.Name
+		}
+	})
+	return names
 }
 
 // Receive implements actor.Actor.

@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 
+	"github.com/vatwork/vatwork/internal/clientmark"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -20,6 +21,11 @@ type addressBook struct {
 func (s *Session) Addresses() []string { return append(slices.Clip(s.addresses), s.near...) }
 
 func (s *Session) hasAddress() bool { return len(s.addresses)+len(s.near) > 0 }
+
+// IsListeningClient reports whether the peer is a client with an address, which may be unreachable.
+func (s *Session) IsListeningClient() bool {
+	return !s.isListed && slices.Contains(s.addresses, clientmark.Address)
+}
 
 // IsConnectedAt reports whether the vat has an open session with peer, or is dialing it at the given address.
 func (v *Core) IsConnectedAt(peer rpc.VatID, address string) bool {
