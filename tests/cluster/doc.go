@@ -30,6 +30,8 @@
 //
 // TestHostsBehindNAT runs the nodes of examples/bank/compose.yaml behind NATs. It needs root and the command nft.
 //
+// TestHostsWorkers streams logs from listening clients, with and without a NAT, through a rolling restart. It needs nft, too.
+//
 // TestHostsRestart restarts processes gracefully under load, one at a time and all at once. It uses loopback.
 //
 // TestHostsUpdate builds a node of the last release, and replaces it by one of today while its objects are called.

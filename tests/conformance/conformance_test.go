@@ -143,12 +143,15 @@ func selectCells(t *testing.T, known list) []set {
 }
 
 // simulate runs a cell's workload, and returns its violations. They fail the test, unless mayFail is set.
-func simulate(t *testing.T, cell set, mayFail bool) (violations string) {
+func simulate(t *testing.T, cell set, mayFail bool, options ...func(*world)) (violations string) {
 	var w *world
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		w = newWorld(ctx, t, sim, cell)
+		for _, option := range options {
+			option(w)
+		}
 		workloads[cell&guarantee.all](w)
 		if violations = w.verdict(); violations != "" && !mayFail {
 			t.Error(violations)

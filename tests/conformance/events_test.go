@@ -47,7 +47,9 @@ func (w *world) happen() {
 		w.must(w.publishReceivers(w.ctx, spare.node, spare.receivers, vatwork.InGroup()))
 	case hostStops:
 		w.stop("host")
-		w.sim.Restart("host")
+		if !w.hasWorker {
+			w.sim.Restart("host")
+		}
 	case senderStops:
 		w.stop("sender")
 	case introducerStops:
@@ -55,6 +57,10 @@ func (w *world) happen() {
 	case allStop:
 		w.stop(w.members()...)
 	case crash:
+		if w.hasWorker {
+			w.must(w.worker.Vat().Close())
+			return
+		}
 		w.sim.Kill(w.sim.Node("host"))
 		time.Sleep(time.Second)
 		w.sim.Restart("host")
@@ -82,7 +88,9 @@ func (w *world) stop(names ...string) {
 	var stops sync.WaitGroup
 	for _, name := range names {
 		member, r := w.from.(io.Closer), w.run(name)
-		if name != "sender" {
+		if name == "host" && w.hasWorker {
+			member = w.worker
+		} else if name != "sender" {
 			member = w.sim.Node(name)
 		}
 		stops.Go(func() {

@@ -192,6 +192,9 @@ func (w *world) checkDirect() {
 	if w.cell.has(handedOff) && !w.cell.has(introducerStops) {
 		w.sim.Kill(w.sim.Node("introducer"))
 	}
+	if w.hasWorker && w.cell.has(held) && !w.cell.has(find) {
+		w.sim.Kill(w.sim.Node("host"))
+	}
 	const probes = 4
 	if !w.finish(0, s.start(func(ctx context.Context) { s.sendAll(ctx, probeItem, probes, pace) })) {
 		return

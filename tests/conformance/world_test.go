@@ -38,10 +38,12 @@ type world struct {
 	began atomic.Int64 // when the workload began, in Unix nanoseconds; 0 during the setup
 
 	// Set before the workload begins:
-	from    vatwork.Finder // where the senders are
-	senders [2]*sender
-	private vat.Private[*receiver]
-	uris    map[string]string
+	hasWorker bool // see TestListeningClientAsHost
+	worker    *vatwork.Client
+	from      vatwork.Finder // where the senders are
+	senders   [2]*sender
+	private   vat.Private[*receiver]
+	uris      map[string]string
 
 	// The ledger's mutex guards these:
 	keys         map[string]string // of durable objects, by name
@@ -282,8 +284,17 @@ func (w *world) placeObjects() {
 // offer spawns a node's receivers, and publishes what the cell's references need.
 func (w *world) offer(r *run) (err error) {
 	ctx := r.ctx
+	var home vatwork.Finder = r.node
+	if w.hasWorker {
+		w.worker = w.sim.Dial("worker", w.configureClient, func(c *vatwork.ClientConfig) { c.Listen = "127.0.0.1:0" })
+		home = w.worker
+	}
 	for _, name := range []string{target, neighbor} {
-		if r.receivers[name], err = w.spawnReceiver(ctx, r.node, name); err != nil {
+		r.receivers[name], err = w.spawnReceiver(ctx, home, r.node.Name(), name)
+		if err == nil && w.hasWorker {
+			r.receivers[name], err = w.register(r, name)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -307,7 +318,7 @@ func (w *world) offer(r *run) (err error) {
 	if err != nil || !isHost {
 		return err
 	}
-	_, err = vat.SpawnPrivate(r.node.Vat(), func(context.Context, vat.Actor) (bystander, error) {
+	_, err = vat.SpawnPrivate(home.Vat(), func(context.Context, vat.Actor) (bystander, error) {
 		return bystander{w, &r.isBystanderDown}, nil
 	})
 	front := hostFront{w, r.node, r.receivers, make(chan struct{}, mailboxLimit/2)}
