@@ -57,8 +57,6 @@ type Embargo struct {
 
 	// GiveUp cancels the marker, so that e is never lifted. It is nil if that is not possible.
 	GiveUp func()
-
-	isBroken bool
 }
 
 // embargo holds new messages on r. It takes ownership of next.
@@ -78,12 +76,9 @@ func (e *Embargo) giveUp() {
 	e.Ref.Release()
 }
 
-// Lift ends e, because the marker has reached the end of the old route. It does nothing after Break. If err is
+// Lift ends e, because the marker has reached the end of the old route. If err is
 // not nil, the marker was lost, and earlier messages may be lost, too. Then the reference is broken.
 func (e *Embargo) Lift(err error) {
-	if e.isBroken {
-		return
-	}
 	e.Ref.activeEmbargo = nil
 	next := e.next
 	if p, ok := next.(Passage); ok {
@@ -97,10 +92,4 @@ func (e *Embargo) Lift(err error) {
 	}
 	e.Ref.Become(next)
 	e.Ref.Release()
-}
-
-// Break ends e before its marker has arrived. The held messages fail with err, and so do later ones.
-func (e *Embargo) Break(err error) {
-	e.Lift(err)
-	e.isBroken = true
 }

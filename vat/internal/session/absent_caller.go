@@ -60,7 +60,7 @@ func (a *answer) awaitCaller(msg *rpc.Message) {
 		caller = v.Session(id)
 		caller.AddAddresses(msg.Await.Addresses)
 		if caller.IsOpen() {
-			a.announceTo(caller)
+			a.Receive(msgAnnounce{caller})
 			return
 		}
 	}
@@ -71,7 +71,7 @@ func (a *answer) awaitCaller(msg *rpc.Message) {
 	}
 	isUrgent := msg.Caller != nil && msg.Caller.Originator != nil && !msg.Caller.Deadline.IsZero()
 	v.absent.strandedAt = v.now + strandedAfter
-	a.response.answer, a.isUnannounced, v.absent.places[a] = a, true, unannounced{id, all.PushBack(a), v.absent.strandedAt, isUrgent} // all at once, in case the turn fails
+	a.response.answer, v.absent.places[a] = a, unannounced{id, all.PushBack(a), v.absent.strandedAt, isUrgent} // all at once, in case the turn fails
 	v.absent.invite(invitation{id, a.s.peer})
 	if caller == nil {
 		return
@@ -132,8 +132,8 @@ func (s *Session) answerWaiting() {
 	}
 	for e := all.Front(); e != nil; {
 		a := e.Value.(*answer)
-		if e = e.Next(); s.IsOpen() && a.isUnannounced {
-			a.announceTo(s)
+		if e = e.Next(); s.IsOpen() && a.state == answerUnannounced {
+			a.Receive(msgAnnounce{s})
 		} else {
 			a.relayIfReady()
 		}
@@ -142,33 +142,18 @@ func (s *Session) answerWaiting() {
 
 // relayIfReady sends the results of a through the forwarder, if they wait for a caller that isn't about to connect.
 func (a *answer) relayIfReady() {
-	if !a.isUnannounced || a.response.state == responseOpen {
+	if a.state != answerUnannounced || a.response.state == responseOpen {
 		return
 	}
 	v := a.s.vat
 	place := v.absent.places[a]
 	if s := v.sessions[place.caller]; s == nil || s.hasEnded() || s.graceDeadline == 0 || s.isGraceOver || place.isUrgent {
-		a.announceTo(nil)
+		a.Receive(msgAnnounce{nil})
 	}
 }
 
-// announceTo announces the call a to its caller, or to the forwarder if caller is nil or can't take it.
-func (a *answer) announceTo(caller *Session) {
-	a.s.takePart() // If the turn fails, the forwarder tells the caller.
-	a.stopAwaitingCaller()
-	a.response.Hold()
-	if caller != nil && caller.canAnnounce() {
-		caller.announce(a.response, a.method, a.introduction, a)
-		a.response.forwardLater()
-	} else {
-		a.relay(a.response, a.introduction)
-	}
-}
-
+// stopAwaitingCaller removes a from absentCallers, if it is listed there.
 func (a *answer) stopAwaitingCaller() {
-	if !a.isUnannounced {
-		return
-	}
 	absent := &a.s.vat.absent
 	x := absent.places[a]
 	if all := absent.answers[x.caller]; all != nil {
@@ -177,5 +162,4 @@ func (a *answer) stopAwaitingCaller() {
 		}
 	}
 	delete(absent.places, a)
-	a.isUnannounced = false
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // An Actor is the identity of one question, answer, import, export or embargo. Ids are reused, but an Actor ends with
-// its entry. It is created when the entry is first listed: nobody can address it before that, so calls pay nothing.
+// its entry. It is created when the entry is first listed or traced, so other calls pay nothing for it.
 // Its methods are called in turns.
 type Actor struct {
 	// Process belongs to the layer above. It may be nil.

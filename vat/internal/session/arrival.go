@@ -33,11 +33,11 @@ func (s *Session) methodFor(call *Call) rpc.Method {
 }
 
 // hasArrived reports whether the marker call has reached the vat that runs the forwarded call. If the marker doesn't
-// follow that call any further, it becomes a NoOp. to is the entry of target.
-func (s *Session) hasArrived(call *Call, target rpc.Target, to *entry) bool {
+// follow that call any further, it becomes a NoOp.
+func (s *Session) hasArrived(call *Call, target rpc.Target, to *target) bool {
 	if on := s.answers.get(target.ID); target.OnAnswer && on != nil && on.response != nil {
 		r := on.response
-		if on.kind == answersElsewhere && on.introduction.Introducer != "" && r.state == responseOpen {
+		if on.goesElsewhere() && on.introduction.Introducer != "" && r.state == responseOpen {
 			return true
 		}
 		if r.isBypassed() && r.question.isForwarded() && leadsToResultOf(to, r.question) {

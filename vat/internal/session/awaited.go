@@ -34,7 +34,7 @@ func (s *Session) receiveRedirect(response *Response, msg *rpc.Message) {
 		return
 	}
 	answer := s.answers.get(msg.OtherQuestion)
-	answer.kind = answersElsewhere // "takeFromOtherQuestion can only used once per question"
+	answer.Receive(msgTake{})
 	if response.state != responseOpen {
 		return
 	}

@@ -65,8 +65,9 @@ func (s *Session) receiveBundle(bundle *rpc.Message) error {
 		return fault("bundle that is malformed, or has more than %d bytes", rpc.MaxBundleBytes)
 	}
 	var x rpc.Short
+	mayStayThin := !s.isTraced() // A thin entry receives no messages.
 	for b := bundle.Payload.Content.(rpc.BundleContent).Bundle(); s.IsOpen() && b.Cut(&x); {
-		if x.IsReturn() && s.returnThin(x.ID) || !x.IsReturn() && s.receiveThin(&x, bundle) {
+		if mayStayThin && (x.IsReturn() && s.returnThin(x.ID) || !x.IsReturn() && s.receiveThin(&x, bundle)) {
 			continue
 		}
 		msg := x.Expand(bundle)

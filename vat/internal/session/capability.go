@@ -53,9 +53,9 @@ func (s *Session) receiveCap(desc rpc.Descriptor) graph.Destination {
 	case rpc.SenderPromise:
 		return s.importPromise(desc.ID)
 	case rpc.ReceiverHosted:
-		if contact := s.exports.get(desc.ID).forPeer().contact; contact != nil { // the peer has not picked it up
-			contact.vine.Hold()
-			return s.vat.graph.NewContact(contact)
+		if e := s.exports.get(desc.ID).target.forPeer().export; e != nil && e.contact != nil { // the peer has not picked it up
+			e.contact.vine.Hold()
+			return s.vat.graph.NewContact(e.contact)
 		}
 		return s.hosted(desc.ID).Next().Hold()
 	case rpc.ReceiverAnswer:
@@ -91,7 +91,7 @@ func (s *Session) switchRoute(ref *graph.Reference, desc rpc.Descriptor) {
 // caller must release. From this turn on, messages to the descriptor must go exactly there, because
 // of the Tribble 4-way race: see the package comment.
 //
-// binds is true for a Return and a Resolve: from now on an entry leads to the destination. So the
+// binds is true for a Return and a Resolve: from now on a target leads to the destination. So the
 // destination must not lead to an open question: a Finish covers all capabilities of an answer, so
 // two answers that lead to each other's questions would hold each other forever.
 func (s *Session) describe(dest graph.Destination, binds bool) (rpc.Descriptor, graph.Destination) {
@@ -102,7 +102,7 @@ func (s *Session) describe(dest graph.Destination, binds bool) (rpc.Descriptor, 
 		return s.describeRemote(last, binds)
 	case *graph.Reference:
 		if c, ok := last.Contact().(*contact); ok {
-			// An entry that leads to a contact would hold its vine for good.
+			// A target that leads to a contact would hold its vine for good.
 			if !binds && s.mayForward(c) {
 				return s.forwardContact(c)
 			}
@@ -140,8 +140,8 @@ func (s *Session) describeRemote(r *remote, binds bool) (rpc.Descriptor, graph.D
 }
 
 func (s *Session) describeHosted(dest graph.Destination) (rpc.Descriptor, graph.Destination) {
-	entry := s.export(dest.Hold())
-	return rpc.Descriptor{Kind: rpc.SenderHosted, ID: entry.id, Mailbox: s.describeMailbox(dest)}, entry.Hold()
+	e := s.export(dest.Hold())
+	return rpc.Descriptor{Kind: rpc.SenderHosted, ID: e.id, Mailbox: s.describeMailbox(dest)}, e.target.Hold()
 }
 
 // mustStayPromise reports whether ref, which can still move, is described to the peer as a promise of
@@ -167,11 +167,11 @@ func (s *Session) describePromise(ref *graph.Reference, binds bool) (rpc.Descrip
 	if ref.State() == graph.Fixed { // the retrieval was refused at once
 		return s.describe(ref, binds)
 	}
-	entry := s.export(ref.Hold())
-	if entry.sent == 1 { // it is new
-		ref.Watch(entry)
+	e := s.export(ref.Hold())
+	if e.sent == 1 { // it is new
+		ref.Watch(e)
 	}
-	return rpc.Descriptor{Kind: rpc.SenderPromise, ID: entry.id}, entry.Hold()
+	return rpc.Descriptor{Kind: rpc.SenderPromise, ID: e.id}, e.target.Hold()
 }
 
 // describeBroken describes a broken capability. The caller must call sendBroken after it has sent
@@ -180,7 +180,7 @@ func (s *Session) describeBroken(broken *graph.Broken) (rpc.Descriptor, graph.De
 	if graph.Destination(broken) == Null {
 		return rpc.Descriptor{}, Null
 	}
-	entry := s.newExport(broken)
-	s.broken = append(s.broken, rpc.Message{Kind: rpc.Resolve, ID: entry.id, Exception: exception(broken.Err)})
-	return rpc.Descriptor{Kind: rpc.SenderPromise, ID: entry.id}, entry.Hold()
+	e := s.newExport(broken, exportSettled)
+	s.broken = append(s.broken, rpc.Message{Kind: rpc.Resolve, ID: e.id, Exception: exception(broken.Err)})
+	return rpc.Descriptor{Kind: rpc.SenderPromise, ID: e.id}, e.target.Hold()
 }

@@ -13,7 +13,7 @@ func TestCallOnRingFails(t *testing.T) {
 	v := New(Config{ID: "a", NewNonce: func() rpc.Nonce { return rpc.Nonce{1} }})
 	s := v.Session("b")
 	s.Open(0)
-	e := s.newExport(s.importCap(7))
+	e := s.newExport(s.importCap(7), exportSettled)
 
 	calls := []rpc.Message{{Method: methods[0]}}
 	for id := uint32(0); len(calls) > 0; id++ {
@@ -90,7 +90,7 @@ func TestRingTestKeepsNothing(t *testing.T) {
 	v := New(Config{ID: "a", NewNonce: func() rpc.Nonce { return rpc.Nonce{1} }})
 	s := v.Session("b")
 	s.Open(0)
-	e := s.newExport(v.NewObject(nil))
+	e := s.newExport(v.NewObject(nil), exportSettled)
 	s.Receive(&rpc.Message{Kind: rpc.Call, ID: 0, Target: rpc.Target{ID: e.id}, Method: methods[0]})
 	for id := uint32(1); id <= 2*minCalls; id++ {
 		s.Receive(&rpc.Message{Kind: rpc.Call, ID: id, Target: rpc.Target{OnAnswer: true}, Method: methods[0]})

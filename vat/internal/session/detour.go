@@ -157,12 +157,13 @@ func (d *detour) switchTo(direct graph.Destination) {
 	e.held.Changing()
 	e.direct = direct.Hold()
 	d.to = e.held.Hold() // e takes over the hold on the vine.
-	from.addEmbargo(&e.entry, e)
+	e.entry = embargo{kind: embargoDetour, queue: e}
+	from.addEmbargo(&e.entry)
 	e.probe.whenReturned(func() {
 		if lostRoute(e.probe.failure) != nil { // Earlier calls may still be on their way, so new ones follow them.
-			e.end(e.vine.Hold())
+			e.entry.Receive(msgLift{e.vine.Hold()})
 		} else {
-			e.end(e.direct.Hold())
+			e.entry.Receive(msgLift{e.direct.Hold()})
 		}
 	})
 	e.vine.Put(&Call{Method: rpc.NoOp, Results: e.probe})
@@ -176,15 +177,14 @@ type detourEmbargo struct {
 	vine, direct graph.Destination
 }
 
-// end sends the held calls to next, and cancels the probe if it has not returned. It takes ownership of next.
-func (e *detourEmbargo) end(next graph.Destination) {
-	e.held.Become(next)
-	e.entry.Remove()
+// free cancels the probe if it has not returned.
+func (e *detourEmbargo) free() {
 	e.held.Release()
 	e.vine.Release()
 	e.direct.Release()
 	e.probe.Release()
 }
 
-func (e *detourEmbargo) waiting() int                 { return e.held.Waiting() }
-func (e *detourEmbargo) interrupt(err *rpc.Exception) { e.end(&graph.Broken{Err: err}) }
+func (e *detourEmbargo) waiting() int                  { return e.held.Waiting() }
+func (e *detourEmbargo) resume(next graph.Destination) { e.held.Become(next) }
+func (e *detourEmbargo) interrupt(err *rpc.Exception)  { e.held.Become(&graph.Broken{Err: err}) }

@@ -60,36 +60,39 @@ func (s *Session) sendAcceptEmbargo(target rpc.Target, embargo string) {
 	s.send(rpc.Message{Kind: rpc.Disembargo, Context: rpc.AcceptEmbargo, Target: target, Embargo: embargo})
 }
 
-// receiveDisembargo handles a Disembargo: "Message sent to indicate that an embargo on a
+// receiveDisembargo routes a Disembargo: "Message sent to indicate that an embargo on a
 // recently-resolved promise may now be lifted."
 func (s *Session) receiveDisembargo(msg *rpc.Message) error {
 	if msg.Context == rpc.ReceiverLoopback {
-		var held loopback
-		if e := s.embargoes.get(msg.ID); e != nil {
-			held, _ = e.queue.(loopback)
+		e := s.embargoes.get(msg.ID)
+		if e == nil {
+			return faultNoEmbargo(msg.ID)
 		}
-		if held.Embargo == nil {
-			return fault("Disembargo %d, which was not asked for", msg.ID)
-		}
-		held.Lift(nil)
-		s.embargoes.remove(msg.ID)
+		e.Receive(msgDisembargo{msg})
 		return nil
 	}
 	if err := s.checkTarget(msg.Target); err != nil {
 		return err
 	}
-	if msg.Context == rpc.SenderLoopback {
-		s.target(msg.Target).Put(&disembargo{from: s, context: msg.Context, id: msg.ID})
-		return nil
+	if !msg.Target.OnAnswer {
+		s.exports.get(msg.Target.ID).Receive(msgDisembargo{msg})
+	} else if a := s.answers.get(msg.Target.ID); a != nil {
+		a.Receive(msgDisembargo{msg})
+	} else { // The answer was returned with noFinishNeeded.
+		s.target(msg.Target).putDisembargo(msg)
 	}
-	answer := s.answers.get(msg.Target.ID)
-	if msg.Target.OnAnswer && msg.Target.Path == "" && answer != nil && (answer.kind == answersProvide || answer.kind == answersElsewhere) {
-		return answer.liftEmbargo(msg.Embargo)
-	}
-	entry := vineOf(s.target(msg.Target)) // the Disembargo goes on to the host of the capability
-	if entry == nil {
-		return fault("Disembargo for a capability that is not at a third vat")
-	}
-	entry.Put(&disembargo{from: s, context: msg.Context, embargo: msg.Embargo, provide: entry.provide})
 	return nil
+}
+
+func faultNoEmbargo(id uint32) error { return fault("Disembargo %d, which was not asked for", id) }
+
+// putDisembargo sends the peer's Disembargo behind its calls on t: back to the peer, or on to the capability's host.
+func (t *target) putDisembargo(msg *rpc.Message) {
+	if msg.Context == rpc.SenderLoopback {
+		t.Put(&disembargo{from: t.s, context: msg.Context, id: msg.ID})
+	} else if vine := vineOf(t); vine != nil {
+		vine.target.Put(&disembargo{from: t.s, context: msg.Context, embargo: msg.Embargo, provide: vine.provide})
+	} else {
+		t.s.Abort(fault("Disembargo for a capability that is not at a third vat"))
+	}
 }

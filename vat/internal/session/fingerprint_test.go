@@ -21,7 +21,7 @@ type fingerprint [sha256.Size]byte
 
 // ignoredFields have no effect on later turns. They would tell apart states that behave alike.
 var ignoredFields = map[reflect.Type][]string{
-	reflect.TypeFor[Core]():            {"cfg", "turn", "work", "exceeded", "handoffs", "proxied"},
+	reflect.TypeFor[Core]():            {"cfg", "turn", "work", "exceeded", "handoffs", "proxied", "tracer"},
 	reflect.TypeFor[Session]():         {"callsSent", "callsReceived"},
 	reflect.TypeFor[rpc.Exception]():   {"Reason", "Details", "Cause"},
 	reflect.TypeFor[graph.Reference](): {"IsRefused"},

@@ -47,11 +47,11 @@ func (p Place) Follow(probe *Call) {
 	p.Peer.sendCall(probe, &remote{s: p.Peer, target: rpc.Target{OnAnswer: true, ID: p.question.id}})
 }
 
-// callTarget returns the entry that a Call of the peer goes to.
-func (s *Session) callTarget(msg *rpc.Message) *entry {
+// callTarget returns the target that a Call of the peer goes to.
+func (s *Session) callTarget(msg *rpc.Message) *target {
 	cfg := &s.vat.cfg
 	if msg.Method == rpc.DrainStatus && cfg.DrainStatus != nil && s.has(DrainTokens) {
-		return &entry{s: s, holds: 1, to: statusDesk{}}
+		return &target{s: s, holds: 1, to: statusDesk{}}
 	}
 	if msg.Method.Interface != cfg.Followed || !msg.Target.OnAnswer || cfg.Follow == nil {
 		return s.target(msg.Target).forPeer()
@@ -60,7 +60,7 @@ func (s *Session) callTarget(msg *rpc.Message) *entry {
 	if a := s.answers.get(msg.Target.ID); a != nil {
 		to.response = a.response
 	}
-	return &entry{s: s, holds: 1, to: to}
+	return &target{s: s, holds: 1, to: to}
 }
 
 // A followed is the destination of a probe. It doesn't hold the response, so the probe keeps no call alive.

@@ -81,7 +81,7 @@ func (r *Response) releaseUnfinished() {
 	}
 }
 
-// loseForgotten ends the forgotten calls of the peer that still wait: see lose. Methods end by themselves.
+// loseForgotten ends the forgotten calls of the peer that still wait: see answer.onSessionLost. Methods end by themselves.
 func (s *Session) loseForgotten() {
 	inOrder := func(a, b *Response) int { return cmp.Compare(s.forgotten[a], s.forgotten[b]) }
 	for _, response := range slices.SortedFunc(maps.Keys(s.forgotten), inOrder) {

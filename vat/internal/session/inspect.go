@@ -2,7 +2,6 @@ package session
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -125,60 +124,6 @@ func (s *Session) Usage() []Usage {
 	}
 }
 
-func (q *question) String() string {
-	switch {
-	case q.bypassFor != nil:
-		return "results elsewhere"
-	case q.state == questionOpen:
-		return "asked"
-	case q.state == questionReturned:
-		return "returned"
-	}
-	return "finished"
-}
-
-func (a *answer) String() string {
-	switch {
-	case a.returned && a.response != nil && a.response.isBypassed() && a.response.question.isForwarded():
-		return "forwarded"
-	case a.returned:
-		return "returned"
-	case a.kind == answersAccept:
-		return "parked"
-	case a.response != nil && a.response.question != nil:
-		return "proxied"
-	}
-	return "running"
-}
-
-// waiting returns the number of calls that wait for the results of a.
-func (a *answer) waiting() (n int) {
-	if a.response == nil {
-		return 0
-	}
-	for _, part := range a.response.parts {
-		n += part.ref.Waiting()
-	}
-	return n
-}
-
-func (r *remote) String() string {
-	if r.promise != nil {
-		return fmt.Sprintf("promise, %d references", r.received)
-	}
-	return fmt.Sprintf("settled, %d references", r.received)
-}
-
-func (e *entry) String() string {
-	if e.isVine() {
-		return "vine"
-	}
-	if _, canMove := graph.End(e).(*graph.Reference); canMove {
-		return fmt.Sprintf("promise, %d references", e.sent)
-	}
-	return fmt.Sprintf("settled, %d references", e.sent)
-}
-
 // Provisions returns how many capabilities this vat provides to third vats, or is expected to provide.
 func (v *Core) Provisions() int { return v.provisions.Len() }
 
@@ -194,12 +139,12 @@ type Held struct {
 // skips promises that this vat exports, and exports that the peer is about to pick up elsewhere. It is called in a turn.
 func (s *Session) EachHeld(f func(Held)) {
 	self := s.vat.cfg.ID
-	s.exports.each(func(_ uint32, export *entry) {
+	s.exports.each(func(_ uint32, export *export) {
 		if export.isVine() {
 			return
 		}
 		h := Held{Holder: s.peer, Host: self, Introducer: export.introducer}
-		last := Behind(export, func(m *Membrane) { h.Membranes = append(h.Membranes, m) })
+		last := Behind(&export.target, func(m *Membrane) { h.Membranes = append(h.Membranes, m) })
 		if object, ok := last.(*Object); ok {
 			h.Object = object
 		} else if host := HostOf(last); host != nil {

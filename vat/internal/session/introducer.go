@@ -25,26 +25,27 @@ func (s *Session) introduce(r *remote) (rpc.Descriptor, graph.Destination) {
 		q = host.provide(r, &rpc.Await{Recipient: s.peer, Nonce: c.Nonce})
 	}
 	q.hold()
-	entry := s.newExport(r.Hold())
-	entry.provide = q
-	entry.track(p)
+	e := s.newExport(r.Hold(), exportSettled)
+	e.provide = q
+	e.track(p)
 	if c.OfCall {
-		entry.deadline = s.vat.await("Kept", s.vat.cfg.Limits.Kept, entry.expire)
+		e.deadline = s.vat.await("Kept", s.vat.cfg.Limits.Kept, func() { e.Receive(msgTimer{}) })
 	}
-	return rpc.Descriptor{Kind: rpc.ThirdPartyHosted, ID: entry.id, Contact: c}, entry.Hold()
+	return rpc.Descriptor{Kind: rpc.ThirdPartyHosted, ID: e.id, Contact: c}, e.target.Hold()
 }
 
 // provide sends a Provide for r, which the peer of s has. The caller must hold the question: its
 // Finish withdraws the provision.
 func (s *Session) provide(r *remote, to *rpc.Await) *question {
-	q := &question{s: s, provides: 1}
+	var q *question
 	s.provisionsThere++
 	if s.has(OwnDialect) {
+		q = &question{s: s, provides: 1}
 		s.questions.add(q, &q.id)
 	} else {
 		// "No Return message will be sent, similarly to a Call that has onlyPromisePipeline =
 		// true."
-		q.state = questionReturned
+		q = &question{s: s, provides: 1, state: questionReturned}
 		s.questions.addFrom(1<<31, q, &q.id)
 	}
 	s.send(rpc.Message{Kind: rpc.Provide, ID: q.id, Target: r.target, Await: to})
@@ -85,8 +86,8 @@ func (s *Session) forwardContact(c *contact) (rpc.Descriptor, graph.Destination)
 		next.Recipient = s.vat.cfg.ID
 	}
 	next.Forwards = append(slices.Clip(c.Forwards), rpc.Forward{To: s.peer})
-	entry := s.newExport(c.vine.Hold())
-	entry.contact = c
-	entry.track(nil)
-	return rpc.Descriptor{Kind: rpc.ThirdPartyHosted, ID: entry.id, Contact: &next}, entry.Hold()
+	e := s.newExport(c.vine.Hold(), exportSettled)
+	e.contact = c
+	e.track(nil)
+	return rpc.Descriptor{Kind: rpc.ThirdPartyHosted, ID: e.id, Contact: &next}, e.target.Hold()
 }

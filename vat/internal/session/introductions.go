@@ -37,14 +37,14 @@ type introduced struct {
 type pairing struct {
 	recipient, host *Session
 	open, pending   int
-	backlog         []*entry // promises that wait for room; not held
-	isListed        bool     // in introductions.backlogs
-	isReported      bool     // Config.Limited was called
+	backlog         []*export // promises that wait for room; not held
+	isListed        bool      // in introductions.backlogs
+	isReported      bool      // Config.Limited was called
 }
 
 // An introduction tracks a vine until the recipient releases it.
 type introduction struct {
-	vine    *entry
+	vine    *export
 	pair    *pairing // nil for a forwarded contact and for kept results, which have no Provide of their own
 	since   time.Duration
 	in      *list.List // pending or stale; may be nil
@@ -112,11 +112,11 @@ func (s *Session) evictIfFull() {
 	if s.provisionsThere < s.vat.cfg.Limits.Provisions || s.stale.Len() == 0 {
 		return
 	}
-	s.stale.Front().Value.(*introduction).vine.withdraw()
+	s.stale.Front().Value.(*introduction).vine.Receive(msgWithdraw{})
 }
 
 // track starts the introduction of a new vine. p may be nil.
-func (e *entry) track(p *pairing) {
+func (e *export) track(p *pairing) {
 	v := e.s.vat
 	x := &introduction{vine: e, pair: p, since: v.now}
 	e.introduction, e.proxied = x, ProxiedVine
@@ -175,7 +175,7 @@ func (x *introduction) setAwaitsDial(awaitsDial bool) {
 // caller's capabilities among the parameters.
 func (q *question) expectDial(willDial bool) {
 	for _, id := range q.params {
-		if e := q.s.exports.get(id); e != nil && e.introduction != nil && HostOf(e) == q.bypassFor.s {
+		if e := q.s.exports.get(id); e != nil && e.introduction != nil && HostOf(&e.target) == q.bypassFor.s {
 			e.introduction.setAwaitsDial(willDial)
 		}
 	}
@@ -190,10 +190,10 @@ func (s *Session) isHandingOff(id uint32) bool {
 		return false
 	case e.isVine():
 		return e.introduction != nil && e.introduction.awaitsDial
-	case vineOf(e) != nil, s.leadsBack(e): // The call has crossed the promise's Resolve.
+	case vineOf(&e.target) != nil, s.leadsBack(&e.target): // The call has crossed the promise's Resolve.
 		return true
 	}
-	ref, isPromise := graph.End(e).(*graph.Reference)
+	ref, isPromise := graph.End(&e.target).(*graph.Reference)
 	if !isPromise || ref.Contact() != nil {
 		return false
 	}
@@ -216,13 +216,13 @@ func (s *Session) loopbacks() (n int) {
 	if !s.has(OwnDialect) {
 		return 0
 	}
-	s.exports.each(func(_ uint32, e *entry) {
-		if !e.isVine() && s.leadsBack(e) {
+	s.exports.each(func(_ uint32, e *export) {
+		if !e.isVine() && s.leadsBack(&e.target) {
 			n++
 		}
 	})
 	s.answers.each(func(_ uint32, a *answer) {
-		if a.returned && slices.ContainsFunc(a.sent.caps, s.leadsBack) {
+		if a.state != answerOpen && slices.ContainsFunc(a.sent.caps, s.leadsBack) {
 			n++
 		}
 	})
@@ -230,7 +230,7 @@ func (s *Session) loopbacks() (n int) {
 }
 
 // endIntroduction stops tracking e, if it is a vine.
-func (e *entry) endIntroduction() {
+func (e *export) endIntroduction() {
 	x := e.introduction
 	if x == nil {
 		return
@@ -289,9 +289,9 @@ func (s *Session) describeBeyondLimit(r *remote) (rpc.Descriptor, graph.Destinat
 	if !p.isListed {
 		p.isListed, v.introductions.backlogs = true, append(v.introductions.backlogs, p)
 	}
-	promise := s.newExport(r.Hold())
-	promise.isDeferred, promise.proxied, p.backlog = true, ProxiedLimit, append(p.backlog, promise)
-	return rpc.Descriptor{Kind: rpc.SenderPromise, ID: promise.id}, promise.Hold()
+	promise := s.newExport(r.Hold(), exportPromised)
+	promise.proxied, p.backlog = ProxiedLimit, append(p.backlog, promise)
+	return rpc.Descriptor{Kind: rpc.SenderPromise, ID: promise.id}, promise.target.Hold()
 }
 
 // advanceBacklogs resolves the promises of describeBeyondLimit: to contacts if there is room, and to proxies if there
@@ -303,8 +303,8 @@ func (v *Core) advanceBacklogs() {
 		for len(p.backlog) > 0 && (!p.expectsRoom() || p.recipient.hasRoomAt(p.host) && p.pending < v.maxAccepting()) {
 			p.recipient.takePart()
 			promise := p.backlog[0]
-			promise.isDeferred, p.backlog[0], p.backlog = false, nil, p.backlog[1:]
-			promise.Moved(nil)
+			p.backlog[0], p.backlog = nil, p.backlog[1:]
+			promise.Receive(msgResolved{})
 		}
 		p.isListed = len(p.backlog) > 0
 		p.removeIfEmpty()

@@ -19,45 +19,24 @@ type EarlyReturn struct {
 
 // returnEarly returns a call with promises, if the method's author allows it and the call would
 // have to wait for a promise.
-func (s *Session) returnEarly(a *answer, call *Call, target rpc.Target, to *entry) {
-	early, ok := s.vat.cfg.EarlyReturns[call.Method]
-	if !ok || a.kind != answersCall || !s.has(Handoff|KeptResults) {
+func (s *Session) returnEarly(a *answer, call *Call, target rpc.Target, to *target) {
+	_, ok := s.vat.cfg.EarlyReturns[call.Method]
+	if !ok || !a.isPlainCall() || !s.has(Handoff|KeptResults) {
 		return
 	}
 	// The recipient of a handoff sends its pipelined calls again if its Accept is refused. So they must not
 	// return before the Accept.
-	if on := s.answers.get(target.ID); target.OnAnswer && on != nil && on.kind == answersAccept && !on.returned {
+	if on := s.answers.get(target.ID); target.OnAnswer && on != nil && on.kind == answersAccept && on.state == answerOpen {
 		return
 	}
-	a.early = early
-	a.decideEarly(to)
-}
-
-// decideEarly returns the call early if it waits for a promise. If the call is pipelined on another call
-// of a peer, the other call must return first, to show what this call waits for.
-func (a *answer) decideEarly(to graph.Destination) {
-	ref, ok := graph.End(to).(*graph.Reference)
-	if !ok || ref.State() != graph.Held {
-		return
-	}
-	if response, ok := ref.Owner().(*Response); ok && response.state == responseOpen && response.answer != nil {
-		ref.Watch(a)
-		return
-	}
-	promises := make([]graph.Destination, len(a.early.Paths))
-	for i, path := range a.early.Paths {
-		promises[i] = a.response.At(path)
-	}
-	a.kind = answersEarly
-	a.sendResults(results{payload: &payload{Content: a.early.Content, size: a.early.Size}, caps: promises})
-	graph.ReleaseAll(promises)
+	a.Receive(msgTargetMoved{to})
 }
 
 // Moved implements graph.Watcher: the call on which a is pipelined has returned.
 func (a *answer) Moved(ref *graph.Reference) {
 	response := a.response
-	if response.state == responseOpen && response.isHere() && !response.isRunning() && !a.returned && !a.s.hasEnded() {
-		a.decideEarly(ref)
+	if response.state == responseOpen && response.isHere() && !response.isRunning() && a.state == answerOpen && !a.s.hasEnded() {
+		a.Receive(msgTargetMoved{ref})
 	}
 }
 
@@ -128,36 +107,19 @@ func retrieve(ref *graph.Reference) {
 	provide.release() // the host has seen the Accept before the Finish
 }
 
-// expire accepts the result for this vat, because the peer has not accepted it in time. From now on
-// the vine leads to the accepted result. If it led to the question for good, two answers could hold
-// each other forever: see retrieve.
-func (e *entry) expire() {
-	question := e.provide
-	if e.isExpired { // a turn has failed
-		return
-	}
-	e.isExpired = true
-	if p, ok := e.to.(*remote); ok && !question.s.hasEnded() { // otherwise breakCycle has broken e
-		ref := p.reference()
-		e.leadTo(ref)
-		retrieve(ref)
-	}
-	question.release()
-}
-
 // hosted returns the passage for a receiverHosted descriptor. It leads where the export leads, or
 // to the export itself if that is the vine of a kept result. Users of such a vine move with it when
 // it expires.
 func (s *Session) hosted(id uint32) graph.Passage {
-	entry := s.exports.get(id).forPeer()
-	if entry.provide != nil && entry.provide.bypassFor != nil && !entry.isExpired {
-		return keptVine{entry}
+	t := s.exports.get(id).target.forPeer()
+	if e := t.export; e != nil && e.provide != nil && e.provide.bypassFor != nil && !e.isExpired {
+		return keptVine{t}
 	}
-	return entry
+	return t
 }
 
 // A keptVine is a passage that leads to a vine.
-type keptVine struct{ *entry }
+type keptVine struct{ *target }
 
-func (v keptVine) Next() graph.Destination { return v.entry }
-func (v keptVine) Hold() graph.Destination { v.entry.Hold(); return v }
+func (v keptVine) Next() graph.Destination { return v.target }
+func (v keptVine) Hold() graph.Destination { v.target.Hold(); return v }

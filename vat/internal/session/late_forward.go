@@ -31,7 +31,7 @@ func (q *question) mayRedirect() bool {
 		return false
 	}
 	a := r.answer
-	return !a.returned && (a.kind == answersCall || a.kind == answersForwarded) && a.s != q.s && a.s.IsOpen() && q.s.IsOpen() &&
+	return a.state == answerOpen && (a.kind == answersCall || a.kind == answersForwarded) && a.s != q.s && a.s.IsOpen() && q.s.IsOpen() &&
 		a.s.has(DefaultForwarding) && q.s.has(DefaultForwarding|LateForwarding) && !rpc.IsThirdPartyAnswer(q.id)
 }
 
@@ -52,27 +52,27 @@ func (q *question) requestRedirect() {
 func (s *Session) receiveRedirectRequest(msg *rpc.Message) {
 	isValid := msg.Target.OnAnswer && msg.ResultsTo == rpc.ThirdParty && msg.Await.IsHeld && len(msg.Await.Kept) == 0
 	s.takePart()
-	if a := s.answers.get(msg.Target.ID); isValid && a != nil && a.kind == answersCall && !a.returned && !a.isWatch {
+	if a := s.answers.get(msg.Target.ID); isValid && a != nil && a.kind == answersCall && a.state == answerOpen && !a.isWatch {
 		a.isRedirected = true
-		s.receiveResultsTo(a, msg)
+		a.Receive(msgRedirect{msg})
 	}
 	s.send(rpc.Message{Kind: rpc.Return, ID: msg.ID, ReleaseParamCaps: true, NoFinishNeeded: true})
 }
 
-// completeRedirect is called before the Return resultsSentElsewhere is handled. q may be nil.
+// completeRedirect is called before the Return resultsSentElsewhere is handled.
 func (q *question) completeRedirect() {
-	if q == nil || q.await == nil || q.proxied() == nil {
+	if q.await == nil || q.proxied() == nil {
 		return
 	}
 	r := q.response
 	r.enter()
 	defer r.Release()
 	switch a := r.answer; {
-	case a.returned: // The caller has finished the call, but its results may be in use.
+	case a.state != answerOpen: // The caller has finished the call, but its results may be in use.
 	case a.s.peer == q.await.Recipient:
 		q.nameCallee(a)
 	default: // The session with the caller was lost meanwhile, so a is the forwarder's.
-		a.send(rpc.Message{Returns: rpc.Failure, Exception: q.s.vat.errUntold(q.await.Recipient)})
+		a.Receive(msgForwarded{&rpc.Message{Returns: rpc.Failure, Exception: q.s.vat.errUntold(q.await.Recipient)}})
 	}
 	q.response = nil
 	q.bypass(r.answer)

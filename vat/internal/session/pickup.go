@@ -75,7 +75,7 @@ func (v *Core) AgeContacts() {
 	due := p.agedProxied
 	p.agedProxied, p.proxied = p.proxied, nil
 	for _, q := range due {
-		q.requestRedirect()
+		q.Receive(msgRequestRedirect{})
 	}
 }
 

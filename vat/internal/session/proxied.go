@@ -74,7 +74,7 @@ func (s *Session) countNotForwarded(call *Call, why ProxyReason) {
 // describeProxied describes r as a capability of this vat, which forwards its calls. It returns what describe does.
 func (s *Session) describeProxied(r *remote, why ProxyReason) (rpc.Descriptor, graph.Destination) {
 	desc, at := s.describeHosted(r)
-	at.(*entry).proxied = why
+	at.(*target).export.proxied = why
 	return desc, at
 }
 

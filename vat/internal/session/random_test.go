@@ -357,7 +357,7 @@ func (w *world) outcomeBehind(r *graph.Reference) *Response {
 		if e == nil {
 			return nil
 		}
-		if r, ok = graph.End(e).(*graph.Reference); !ok {
+		if r, ok = graph.End(&e.target).(*graph.Reference); !ok {
 			return nil
 		}
 	}

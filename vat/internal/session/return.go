@@ -1,63 +1,9 @@
 package session
 
 import (
-	"cmp"
-
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
-
-// receiveReturn handles a Return: "Message type sent from callee to caller indicating that the call
-// has completed."
-func (s *Session) receiveReturn(msg *rpc.Message) error {
-	q := s.questions.get(msg.ID)
-	if q == nil || q.state == questionReturned {
-		return fault("Return for question %d, which is not open", msg.ID)
-	}
-	if q.pipelined != nil && msg.Returns != rpc.Failure && msg.Returns != rpc.Canceled {
-		return fault("results of question %d before the Accept that it was pipelined on has returned", msg.ID)
-	}
-	if q.state == questionFinished {
-		msg.Payload = rpc.Payload{Content: msg.Payload.Content, Size: msg.Payload.Size} // the Finish has released the capabilities
-	}
-	if msg.Payload.IsUnread() {
-		q.hasUnread, msg.Returns, msg.Exception = true, rpc.Failure, s.unread(&msg.Payload)
-	}
-	keepsWatching := q.keepsWatching(msg)
-	closes := !keepsWatching && q.closesWith(msg)
-	if !closes {
-		q.setState(questionReturned)
-	}
-	q.hold()
-	switch {
-	case keepsWatching:
-	case q.openAccept != nil:
-		q.decide(msg)
-	case q.pipelined != nil:
-		q.failed = cmp.Or(msg.Exception, errCanceled)
-	case q.bypassFor != nil && q.state == questionOpen && closes:
-		q.lose(cmp.Or(msg.Exception, errHere))
-	case q.response == nil && msg.Returns == rpc.Results && len(msg.Payload.Caps) == 0: // as for a Provide
-	default:
-		q.delayFinish(msg)
-		s.returnTo(q.detach(), msg)
-	}
-	if closes && q.state != questionClosed {
-		q.close()
-	}
-	q.release()
-	if msg.ReleaseParamCaps { // not before: the results may name such a capability
-		return s.releaseAll(q.params)
-	}
-	return nil
-}
-
-// closesWith reports whether the Return msg also ends the answer of the peer, so that q needs no Finish. The peer may have closed it if no
-// capability depends on it.
-func (q *question) closesWith(msg *rpc.Message) bool {
-	isLast := msg.Returns == rpc.Results || msg.Returns == rpc.Failure || msg.Returns == rpc.Canceled
-	return q.state == questionFinished || msg.NoFinishNeeded && isLast && len(msg.Payload.Caps) == 0 && !q.hasUnread
-}
 
 // checkReturn returns a fault if msg refers to capabilities or results that it must not.
 func (s *Session) checkReturn(msg *rpc.Message) error {
@@ -69,7 +15,7 @@ func (s *Session) checkReturn(msg *rpc.Message) error {
 	case rpc.Results:
 		return s.checkCaps(msg.Payload.Caps...)
 	case rpc.TakeFromOtherQuestion:
-		if answer := s.answers.get(msg.OtherQuestion); answer == nil || answer.kind != answersYourself {
+		if answer := s.answers.get(msg.OtherQuestion); answer == nil || answer.state != answerHeld {
 			return fault("Return takes the results of question %d, which does not keep them", msg.OtherQuestion)
 		}
 	case rpc.AwaitFromThirdParty:

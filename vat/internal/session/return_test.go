@@ -91,8 +91,8 @@ func TestAbandonAfterReturn(t *testing.T) {
 func TestPeerOfClosedVat(t *testing.T) {
 	b := newTestbed()
 	promise, _ := b.waiting()
-	b.s.exports.each(func(_ uint32, e *entry) {
-		if e.to == graph.Destination(promise) {
+	b.s.exports.each(func(_ uint32, e *export) {
+		if e.target.to == graph.Destination(promise) {
 			promise.Watch(e)
 		}
 	})

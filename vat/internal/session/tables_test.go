@@ -26,9 +26,9 @@ func (w *world) printTables() {
 			}
 		})
 		s.answers.each(func(id uint32, a *answer) {
-			fmt.Println(name, "answer", id, "kind", a.kind)
-			for _, e := range a.entries {
-				fmt.Printf("    path %q holds %d to %s\n", e.path, e.holds, show(e.to))
+			fmt.Println(name, "answer", id, "kind", a.kind, a.state)
+			for _, e := range a.targets {
+				fmt.Printf("    path %q holds %d to %s\n", e.path, e.target.holds, show(e.target.to))
 			}
 			for i, d := range a.sent.caps {
 				fmt.Printf("    described %d is %s\n", i, show(d))
@@ -46,8 +46,8 @@ func (w *world) printTables() {
 				}
 			}
 		})
-		s.exports.each(func(id uint32, e *entry) {
-			fmt.Println(name, "export", id, "sent", e.sent, "holds", e.holds, "vine", e.isVine(), "to", show(e.to))
+		s.exports.each(func(id uint32, e *export) {
+			fmt.Println(name, "export", id, "sent", e.sent, "holds", e.target.holds, "vine", e.isVine(), "to", show(e.target.to))
 		})
 		s.imports.each(func(id uint32, i *remote) {
 			fmt.Println(name, "import", id, "holds", i.holds, "promise", i.promise != nil)

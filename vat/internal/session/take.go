@@ -2,6 +2,7 @@ package session
 
 import (
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // A call can take its results from another call, which this vat or a third one answers.
@@ -88,6 +89,7 @@ type join struct {
 // join returns a reference that holds calls until none of refs does. The caller must release it.
 func (v *Core) join(refs []*graph.Reference) graph.Destination {
 	joined := &join{refs: refs}
+	joined.entry = embargo{kind: embargoJoin, queue: joined}
 	joined.ref = v.graph.NewReference(joined)
 	for _, ref := range refs {
 		ref.Hold()
@@ -105,16 +107,14 @@ func (j *join) Moved(*graph.Reference) {
 			continue
 		}
 		if j.waitsForItself() {
-			j.ref.Become(&graph.Broken{Err: graph.ErrCycle})
-			j.end()
+			j.entry.Receive(msgLift{&graph.Broken{Err: graph.ErrCycle}})
 			return
 		}
 		j.awaited.Watch(j)
 		return
 	}
 	if len(j.refs) > 0 {
-		j.ref.Become(j.next())
-		j.end()
+		j.entry.Receive(msgLift{j.next()})
 	}
 }
 
@@ -136,15 +136,43 @@ func (j *join) Unused() {
 	if j.awaited != nil {
 		j.awaited.Unwatch(j)
 	}
-	j.end()
+	j.entry.Receive(msgUnused{})
 }
 
-func (j *join) end() {
-	refs := j.refs
-	if refs == nil {
-		return
+// list gives j an embargo if one of its references has one. Otherwise j only waits for a promise to resolve.
+func (j *join) list() {
+	for _, ref := range j.refs {
+		if s := sessionOf(ref.Via()); s != nil && ref.State() == graph.Held {
+			s.addEmbargo(&j.entry)
+			return
+		}
 	}
-	j.entry.Remove()
+}
+
+// next returns where the calls of j continue. If one of its references is broken, so is j: earlier calls on that
+// reference may still be on their way.
+func (j *join) next() graph.Destination {
+	for _, ref := range j.refs {
+		if broken, ok := graph.End(ref).(*graph.Broken); ok {
+			return broken
+		}
+	}
+	return j.refs[0].Hold()
+}
+
+func (j *join) waiting() int                  { return j.ref.Waiting() }
+func (j *join) resume(next graph.Destination) { j.ref.Become(next) }
+
+func (j *join) interrupt(err *rpc.Exception) {
+	if j.awaited != nil { // otherwise a turn has failed
+		j.awaited.Unwatch(j)
+		j.awaited = nil
+	}
+	j.ref.Become(&graph.Broken{Err: err})
+}
+
+func (j *join) free() {
+	refs := j.refs
 	j.refs = nil
 	j.ref.Disown()
 	for _, ref := range refs {

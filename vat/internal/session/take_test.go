@@ -54,7 +54,7 @@ func TestResultsTakenFromThemselves(t *testing.T) {
 	v := New(Config{ID: "a"})
 	s := v.Session("b")
 	s.Open(AllFeatures)
-	e := s.newExport(s.importCap(7))
+	e := s.newExport(s.importCap(7), exportSettled)
 	s.Receive(&rpc.Message{Kind: rpc.Call, ID: 0, Target: rpc.Target{ID: e.id}, ResultsTo: rpc.Yourself})
 	s.Receive(&rpc.Message{Kind: rpc.Return, ID: 0, Returns: rpc.TakeFromOtherQuestion, OtherQuestion: 0})
 	s.Take(nil)

@@ -158,7 +158,7 @@ func (s *Session) receiveThin(x *rpc.Short, bundle *rpc.Message) bool {
 	if bundle.Bundling != rpc.RegularBundle || export == nil || export.revoked != nil || export.proxied != 0 || !s.allowsThin() {
 		return false
 	}
-	o, isObject := export.to.(*Object)
+	o, isObject := export.target.to.(*Object)
 	if !isObject || method.Ordinal == cycleOrdinal {
 		return false
 	}
@@ -171,7 +171,7 @@ func (s *Session) receiveThin(x *rpc.Short, bundle *rpc.Message) bool {
 	c := a.charge()
 	c.begin()
 	s.callsReceived++
-	export.calls++
+	export.target.calls++
 	var caps [rpc.MaxShortCaps]graph.Destination
 	for i := range x.Caps.Len {
 		caps[i] = s.receiveCap(rpc.Descriptor{Kind: x.Caps.Kinds[i], ID: x.Caps.IDs[i]})

@@ -228,7 +228,7 @@ type link struct {
 	queue    []rpc.Message
 	slowness float64
 	cut      bool
-	resolved map[*entry]bool // promises of from that a Resolve has resolved
+	resolved map[*export]bool // promises of from that a Resolve has resolved
 }
 
 // vat returns the latest vat with a name: a vat that has closed may have come back as a new one.
@@ -299,7 +299,7 @@ func (w *world) connect(v *testVat, s *Session) {
 	for other == nil { // the turn may fail
 		u.turn(func() { other = u.v.Session(v.name) })
 	}
-	for _, l := range []*link{{from: s, to: other, resolved: map[*entry]bool{}}, {from: other, to: s, resolved: map[*entry]bool{}}} {
+	for _, l := range []*link{{from: s, to: other, resolved: map[*export]bool{}}, {from: other, to: s, resolved: map[*export]bool{}}} {
 		l.slowness = []float64{0, 0, 0.5, 0.9, 0.97}[w.IntN(5)]
 		w.links = append(w.links, l)
 	}

@@ -20,9 +20,11 @@ type Accepter interface {
 	Embargoed() Embargo
 }
 
-// An Embargo lists the calls that wait with an Accept.
+// An Embargo holds the calls that wait with an Accept.
 type Embargo interface {
-	// Remove is called when the Accept no longer waits, perhaps more than once.
+	// Lift is called when the Disembargo has arrived. It passes the capability to the Accepter's Deliver.
+	Lift(capability graph.Destination)
+	// Remove is called if the wait ends in another way, perhaps more than once.
 	Remove()
 }
 
@@ -223,8 +225,12 @@ func (t *Table) settle(p *provision) {
 			p.waiting = append(p.waiting, a)
 			continue
 		}
-		a.Deliver(p.capability.Next().Hold())
-		t.endWait(&a)
+		if capability := p.capability.Next().Hold(); a.listed != nil {
+			a.listed.Lift(capability)
+		} else {
+			a.Deliver(capability)
+		}
+		t.Cancel(a.deadline)
 	}
 }
 

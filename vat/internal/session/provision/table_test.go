@@ -137,4 +137,5 @@ type accepter struct {
 func (a *accepter) Deliver(graph.Destination) { a.h.add("%s gets it", a.by) }
 func (a *accepter) Refuse(err error)          { a.h.add("%s is refused: %v", a.by, err) }
 func (a *accepter) Embargoed() Embargo        { a.h.embargoed[a] = true; return a }
+func (a *accepter) Lift(c graph.Destination)  { a.Deliver(c); a.Remove() }
 func (a *accepter) Remove()                   { delete(a.h.embargoed, a) }

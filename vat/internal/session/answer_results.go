@@ -1,0 +1,101 @@
+package session
+
+import (
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// The capabilities in an answer's results, which the peer can address before and after the Return.
+
+// A resultTarget is the target for one path in the results.
+type resultTarget struct {
+	path   rpc.Path
+	target target
+}
+
+// at returns the target for path in the results.
+func (a *answer) at(path rpc.Path) *target {
+	for _, result := range a.targets {
+		if result.path == path {
+			return &result.target
+		}
+	}
+	result := &resultTarget{path, target{s: a.s, holds: 1}}
+	t := &result.target
+	switch {
+	case a.response == nil:
+		t.to = &graph.Broken{Err: errNotACap}
+		return t
+	case len(a.targets) >= a.s.vat.cfg.Parts:
+		t.to = &graph.Broken{Err: a.s.vat.partsFull()}
+	case a.sent.payload == nil:
+		t.to = a.response.At(path)
+	default:
+		t.to = a.sent.at(path)
+	}
+	t.cycleState = a.response.cycleState
+	if _, broken := t.to.(*graph.Broken); !broken {
+		a.targets = append(a.targets, result)
+		a.s.pipelined++
+	}
+	return t
+}
+
+// roomFor returns an exception if the results are beyond a limit.
+func (a *answer) roomFor(r results) *rpc.Exception {
+	if limit := a.s.vat.cfg.Limits.ResultBytes; a.s.resultBytes+r.cost() > limit {
+		return a.s.vat.Overloaded("ResultBytes", limit, "results that the caller has not finished")
+	}
+	if !a.s.share.Fits(r.cost()) {
+		return a.s.overShare("results")
+	}
+	return a.s.roomFor("results", r.payload.size, len(r.caps))
+}
+
+// describeCaps returns the capability table for the Return with r. It puts the capabilities, as described to the peer,
+// into a.sent: the peer's calls on this answer go there from now on.
+func (a *answer) describeCaps(r results) []rpc.Descriptor {
+	a.size = r.cost()
+	a.s.resultBytes += a.size
+	a.s.share.Add(a.size)
+	caps, described := newCapTable(len(r.caps))
+	for i, dest := range r.caps {
+		caps[i], described[i] = a.s.describe(dest, true)
+		a.response.passTo(described[i])
+		for _, result := range a.targets {
+			if r.index(result.path) == i {
+				result.target.leadTo(described[i].Hold())
+			}
+		}
+	}
+	a.sent, a.exports = results{payload: r.payload, caps: described}, exportsIn(caps...)
+	if a.kind == answersAccept {
+		for _, id := range a.exports {
+			a.s.exports.get(id).introducer = a.introduction.Introducer
+		}
+	}
+	return caps
+}
+
+// newCapTable returns room for n descriptors and their destinations. A single capability, as in a handoff, takes one allocation.
+func newCapTable(n int) ([]rpc.Descriptor, []graph.Destination) {
+	if n != 1 {
+		return make([]rpc.Descriptor, n), make([]graph.Destination, n)
+	}
+	memory := new(struct {
+		descriptors  [1]rpc.Descriptor
+		destinations [1]graph.Destination
+	})
+	return memory.descriptors[:], memory.destinations[:]
+}
+
+// waiting returns the number of calls that wait for the results of a.
+func (a *answer) waiting() (n int) {
+	if a.response == nil {
+		return 0
+	}
+	for _, part := range a.response.parts {
+		n += part.ref.Waiting()
+	}
+	return n
+}
