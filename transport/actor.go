@@ -26,7 +26,7 @@ type Upcall interface {
 	// Closed is called exactly once, after the last Frame, if the actor has started. err is never
 	// nil. It is io.EOF if the peer ended the connection cleanly, *FrameError if it sent bytes that
 	// are not a frame, *SlowPeerError if it does not read, and net.ErrClosed if this side closed
-	// first. Any other error has broken the connection.
+	// first. Any other error has broken the connection, as does a panic while reading or writing.
 	//
 	// The connection may still be open for writing, so that the session can answer a *FrameError
 	// with an Abort. The session has to stop the actor, or send Close, when it has finished.
@@ -237,7 +237,9 @@ func (a *Actor) close(cause error) {
 func (a *Actor) directionEnded(failure error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if failure != nil {
+	if isPanic(failure) { // The peer has nothing to explain.
+		a.closeLocked(failure)
+	} else if failure != nil {
 		a.closeInGraceLocked(failure)
 	}
 	if a.directions--; a.directions == 0 {

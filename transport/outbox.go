@@ -200,18 +200,10 @@ func (o *outbox) awaitMore() {
 // writeLocked takes the queue and writes it by write, which returns the frames that the connection does not take now. The caller must hold
 // o.mu, which is free during write.
 func (o *outbox) writeLocked(write func([][]byte) (rest [][]byte, err error)) (isDone bool) {
+	defer o.recoverLocked()
 	batch, isLast := o.queue, o.state == outboxEnding
 	o.queue, o.spare, o.isWriting = o.spare, nil, true
-	o.mu.Unlock()
-	var rest [][]byte
-	var err error
-	if len(batch) > 0 {
-		rest, err = write(batch)
-	}
-	if err == nil && isLast {
-		_ = o.conn.CloseWrite() // An error has no consequence: reading ends by itself, or after CloseGrace.
-	}
-	o.mu.Lock()
+	rest, err := o.writeBatch(write, batch, isLast)
 	o.isWriting = false
 	o.written(batch, rest)
 	if err != nil || isLast {
@@ -222,6 +214,29 @@ func (o *outbox) writeLocked(write func([][]byte) (rest [][]byte, err error)) (i
 	}
 	o.room.Broadcast()
 	return len(rest) == 0
+}
+
+// writeBatch releases o.mu while it uses the connection, and holds it again even after a panic.
+func (o *outbox) writeBatch(write func([][]byte) ([][]byte, error), batch [][]byte, isLast bool) (rest [][]byte, err error) {
+	o.mu.Unlock()
+	defer o.mu.Lock()
+	if len(batch) > 0 {
+		rest, err = write(batch)
+	}
+	if err == nil && isLast {
+		_ = o.conn.CloseWrite() // An error has no consequence: reading ends by itself, or after CloseGrace.
+	}
+	return rest, err
+}
+
+// recoverLocked ends all writing after a panic. The frames' memory isn't reused, because the connection may still refer to it.
+func (o *outbox) recoverLocked() {
+	if reason := recover(); reason != nil {
+		o.state, o.failure, o.isWriting = outboxOver, newPanicError(reason), false
+		o.queue, o.frames, o.bytes = nil, 0, 0
+		o.count()
+		o.room.Broadcast()
+	}
 }
 
 // written keeps the memory of the frames of batch that were written, and returns the others, which are rest, to the queue.

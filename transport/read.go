@@ -36,11 +36,22 @@ func (a *Actor) ReadOn() {
 	}
 	a.up.Closed(a.reason(err))
 	if _, isBad := errors.AsType[*FrameError](err); isBad {
-		// The peer may read our Abort only when it has sent everything. So ReadFrame drops what it
-		// still sends.
-		_, _ = a.conn.ReadFrame()
+		_ = a.discardRest() // The session has already failed.
 	}
 	a.directionEnded(nil)
+}
+
+// discardRest drops what the peer sends after a *FrameError, because it may read our Abort only when it has sent everything.
+func (a *Actor) discardRest() (err error) {
+	defer recoverInto(&err)
+	_, err = a.conn.ReadFrame()
+	return err
+}
+
+// rest lets callers read in place of this goroutine: see quick.Loan.
+func (a *Actor) rest() (err error) {
+	defer recoverInto(&err)
+	return a.loan.Rest()
 }
 
 // read passes frames to the Upcall until there are no more, and returns the reason. It returns nil if
@@ -56,7 +67,7 @@ func (a *Actor) read() error {
 			return nil
 		}
 		if lender != nil && lender.IsQuiet() {
-			if err := a.loan.Rest(); err != nil {
+			if err := a.rest(); err != nil {
 				return err
 			}
 		}
@@ -64,18 +75,19 @@ func (a *Actor) read() error {
 }
 
 // reason returns why reading has ended: the reason why the actor closed the connection, if it
-// has, or else err.
+// has, or else err. It never hides a panic.
 func (a *Actor) reason(err error) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.cause != nil {
+	if a.cause != nil && !isPanic(err) {
 		return a.cause
 	}
 	return err
 }
 
 // readBatch passes frames to the Upcall until the next one may not be there yet.
-func (a *Actor) readBatch() error {
+func (a *Actor) readBatch() (err error) {
+	defer recoverInto(&err)
 	for frames := 1; ; frames++ {
 		msg, err := a.conn.ReadFrame()
 		if err != nil {

@@ -25,10 +25,9 @@ func (c *conn) Frame(frame *capnp.Message) {
 		return
 	}
 	c.peer.all.tapIn(&c.hello, frame)
-	a.messages = append(a.messages, rpc.Message{})
-	last := len(a.messages) - 1
-	if a.err = c.codec.Decode(frame, &a.messages[last]); a.err != nil {
-		a.messages = a.messages[:last]
+	messages := append(a.messages, rpc.Message{})
+	if a.err = c.codec.Decode(frame, &messages[len(a.messages)]); a.err == nil {
+		a.messages = messages // only now, in case Decode panics
 	}
 }
 
@@ -69,7 +68,15 @@ func (c *conn) Closed(err error) {
 		c.peer.all.loop.Do(c.arrival)
 	}
 	c.peer.do(func() {
-		if c.peer.conn == c {
+		panicked, isPanic := err.(interface{ TransportStack() []byte })
+		if isPanic {
+			c.peer.all.repeats.Error("transport panicked", "peer", c.peer.id, "err", err, "stack", string(panicked.TransportStack()))
+		}
+		switch {
+		case c.peer.conn != c: // The session has ended, or has another connection.
+		case isPanic:
+			c.peer.session.Abort(actorFailure(c.pid, err))
+		default:
 			c.peer.lost(err)
 		}
 	})

@@ -110,7 +110,11 @@ func stopped(who *actor.PID) *rpc.Exception { return rpc.Disconnect("actor %s wa
 // failed ends the session, because its transport actor has panicked.
 func (a *sessionActor) failed(who *actor.PID, reason any) {
 	a.peer.all.cfg.Logger.Error("actor failed, and its session with it", "actor", who.Id, "err", reason)
-	a.abort(rpc.Disconnect("actor %s has failed: %v", who.Id, errcode.Private(fmt.Errorf("%v", reason))))
+	a.abort(actorFailure(who, reason))
+}
+
+func actorFailure(who *actor.PID, reason any) *rpc.Exception {
+	return rpc.Disconnect("actor %s has failed: %v", who.Id, errcode.Private(fmt.Errorf("%v", reason)))
 }
 
 // abort ends the session with an Abort. It may be called on any goroutine.
