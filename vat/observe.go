@@ -1,6 +1,7 @@
 package vat
 
 import (
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/peers"
+	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // An Observer receives a vat's events, for monitoring tools. Each of its functions may be nil, and then costs nothing.
@@ -21,6 +23,10 @@ type Observer struct {
 	// vat parses each of them a second time for Tap.
 	Tap      func(TapEvent)
 	Messages []rpc.Message_Which
+
+	// Entry reports each message to a question, an answer, an import, an export or an embargo in the vat's tables, one at
+	// a time and in order. It slows down all remote calls, so use it for debugging. If it panics, the vat logs that.
+	Entry func(EntryEvent)
 
 	// Called receives each call on an object when it finishes.
 	Called func(CallEvent)
@@ -39,6 +45,14 @@ type TapEvent struct {
 	At   time.Time
 	// Message is valid only during the call, and must not be changed.
 	Message rpc.Message
+}
+
+// An EntryEvent is a message that one of the protocol's actors is about to handle. docs/architecture.md lists the states.
+// The names of states and messages may change between releases.
+type EntryEvent struct {
+	ID      string // the receiver's Node.ID, such as "session/bob/question/3.17". It has a PID once Vat.Tree has listed it
+	State   string // the receiver's state before the message, such as "open" or "returned"
+	Message string // such as "Return", "Finish", "Release" or "Stop"
 }
 
 // A CallEvent is a finished call on an object.
@@ -68,12 +82,13 @@ func (v *Vat) Observe(o Observer) (replace func(Observer)) {
 		v.observers.mu.Lock()
 		defer v.observers.mu.Unlock()
 		all := slices.DeleteFunc(slices.Clone(v.observers.all), func(x *Observer) bool { return x == current })
-		if o.Tap != nil || o.Called != nil || o.Panicked != nil || o.DeadLetter != nil {
+		if o.Tap != nil || o.Entry != nil || o.Called != nil || o.Panicked != nil || o.DeadLetter != nil {
 			current = &o
 			all = append(all, current)
 		}
 		v.observers.all = all
 		v.observeMessages(all)
+		v.observeEntries(all)
 		v.observeCalls(all)
 	}
 	replace(o)
@@ -104,6 +119,34 @@ func (v *Vat) observeMessages(all []*Observer) {
 			}
 		}
 	}, wanted)
+}
+
+// observeEntries makes the entries of v report their messages, if an observer wants them.
+func (v *Vat) observeEntries(all []*Observer) {
+	if !slices.ContainsFunc(all, func(o *Observer) bool { return o.Entry != nil }) {
+		v.core.SetTracer(nil)
+		return
+	}
+	v.core.SetTracer(func(s *session.Session, receiver *session.Actor, state, message string) {
+		parent, _, _ := peers.Actors(s)
+		e := EntryEvent{ID: parent + "/" + receiver.Name(), State: state, Message: message}
+		for _, o := range all {
+			if o.Entry != nil {
+				v.reportEntry(o, e)
+			}
+		}
+	})
+}
+
+// reportEntry keeps an observer's panic out of the turn. Otherwise the session would have to close, and couldn't, because
+// that sends messages to its entries, too.
+func (v *Vat) reportEntry(o *Observer, e EntryEvent) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			v.local.Repeats.Error("Observer.Entry panicked", "panic", reason, "stack", string(debug.Stack()))
+		}
+	}()
+	o.Entry(e)
 }
 
 // observeCalls makes the objects of v report their calls, if an observer wants them.

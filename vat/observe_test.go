@@ -1,11 +1,14 @@
 package vat_test
 
 import (
+	"context"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
 
@@ -119,4 +122,51 @@ func TestSessions(t *testing.T) {
 			w.Errorf("Entries() = %+v, and the tree has %+v", entries, tree.Children)
 		}
 	}, "alice", "bob")
+}
+
+// A Stop for an embargo's PID and the peer's Disembargo reach it in the same way. An observer that panics harms neither
+// the session nor other observers.
+func TestObserveEntries(t *testing.T) {
+	x := newTrio(t)
+	pid := pidOf(x.alice, "embargo")
+	var got []string
+	x.alice.Observe(vat.Observer{Entry: func(vat.EntryEvent) { panic("on purpose") }})
+	x.alice.Observe(vat.Observer{Entry: func(e vat.EntryEvent) {
+		if strings.HasSuffix(pid.Id, "/"+e.ID) {
+			got = append(got, e.State+" "+e.Message)
+		}
+	}})
+	if err := x.alice.ActorSystem().Root.StopFuture(pid).Wait(); err != nil {
+		t.Fatal(err)
+	}
+	x.toBob.Free()
+	x.eventually("end of the embargo", func() bool { return x.alice.Tables().Embargoes == 0 })
+	if want := []string{"standing Stop", "stopped Disembargo"}; !slices.Equal(got, want) {
+		t.Errorf("%s received %q, want %q", pid.Id, got, want)
+	}
+	x.note(x.carol)
+}
+
+// One-way messages in bundles normally skip their entries, but not while those are observed.
+func TestObserveEntriesOfMessages(t *testing.T) {
+	withAndWithoutBundles(t, func(l *busyLink) {
+		var delivered, returns atomic.Int32
+		to := l.subscriber(func(context.Context, uint32) error { delivered.Add(1); return nil })
+		time.Sleep(time.Second)
+		replace := l.bob.Observe(vat.Observer{Entry: func(e vat.EntryEvent) {
+			if e.Message == "Return" {
+				returns.Add(1)
+			}
+		}})
+		for i := range uint32(5) {
+			if i == 3 {
+				replace(vat.Observer{})
+			}
+			l.send(to, i)
+			time.Sleep(time.Second)
+		}
+		if delivered.Load() != 5 || returns.Load() != 3 {
+			l.Errorf("%d messages delivered and %d observed, want 5 and 3", delivered.Load(), returns.Load())
+		}
+	}, nil, nil)
 }

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"errors"
 	"fmt"
 	"os"
 
@@ -26,6 +27,9 @@ and Carol answers it directly. The outcome is the same.`,
 			if opts.Hold < 0 || opts.Hold > demo.MaxHold {
 				return fmt.Errorf("--hold is %v: want a duration from 0 to %v", opts.Hold, demo.MaxHold)
 			}
+			if opts.Actors && opts.Mermaid {
+				return errors.New("--actors and --mermaid select different outputs: use one of them")
+			}
 			if cmd.Flags().Changed("trace") {
 				file, err := traceOutput.create(tracePath)
 				if err != nil {
@@ -41,6 +45,7 @@ and Carol answers it directly. The outcome is the same.`,
 		},
 	}
 	cmd.Flags().DurationVar(&opts.Hold, "hold", 0, "delay messages from Bob to Carol by this long once the handoff starts")
+	cmd.Flags().BoolVar(&opts.Actors, "actors", false, "print what each question, answer, import, export and embargo receives")
 	cmd.Flags().BoolVar(&opts.Mermaid, "mermaid", false, "print only a Mermaid sequence diagram of the exchange")
 	cmd.Flags().StringVar(&tracePath, "trace", "", "write the exchange to this file, as JSON lines")
 	return cmd

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -62,6 +63,31 @@ func TestDemo(t *testing.T) {
 			}
 			checkTheChecker(t, records, held)
 		})
+	}
+}
+
+// TestDemoActors expects a step of each kind of entry, and the usual exchange on the wire.
+func TestDemoActors(t *testing.T) {
+	t.Parallel()
+	text, stdout, _ := runDemo(t, "--actors")
+	for _, line := range []string{
+		`bob +session/alice/export/\S+ +promised +Resolved`,
+		`carol +session/bob/answer/\S+ +open +Provide`,
+		`alice +session/bob/import/\S+ +live +Resolve`,
+		`carol +session/alice/embargo/\S+ +standing +Lift`,
+		`alice +session/carol/question/\S+ +open +Return`,
+		`all points hold`,
+	} {
+		if !regexp.MustCompile("(?m)^" + line + "$").MatchString(stdout) {
+			t.Errorf("no line matches %s:\n%s", line, stdout)
+		}
+	}
+	records, _, err := readTrace(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, problem := range checkTable(records, false) {
+		t.Error(problem)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/testutil/subprocess"
+	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 
@@ -22,11 +23,13 @@ const patience = 15 * time.Second
 type director struct {
 	ctx     context.Context
 	hold    time.Duration
+	actors  bool
 	folder  string
 	players map[string]*subprocess.Process
 	stderr  map[string]*bytes.Buffer
 	states  map[string]state
-	events  map[string][]trace.Event // by player
+	events  map[string][]trace.Event    // by player
+	entries map[string][]vat.EntryEvent // by player
 	table   table
 	arrived map[int]int // number of messages that have arrived, by row
 	onWay   int         // messages that were sent, and have not arrived
@@ -35,9 +38,9 @@ type director struct {
 
 // play runs the whole scenario, and returns what has happened. Each step waits until the messages that the table lists for it have
 // arrived, so those of the next step come later.
-func play(ctx context.Context, hold time.Duration) *director {
+func play(ctx context.Context, opts Options) *director {
 	d := &director{
-		ctx: ctx, hold: hold,
+		ctx: ctx, hold: opts.Hold, actors: opts.Actors, entries: map[string][]vat.EntryEvent{},
 		players: map[string]*subprocess.Process{}, stderr: map[string]*bytes.Buffer{},
 		states: map[string]state{}, events: map[string][]trace.Event{}, table: table{}, arrived: map[int]int{},
 	}
@@ -57,11 +60,11 @@ func play(ctx context.Context, hold time.Duration) *director {
 
 	// Bob provides the object to Alice, and forwards bar (5 to 7). His Resolves (8 and 9) let her send Accepts to Carol (10 and 11), and
 	// Disembargoes to him (12). Carol answers his Provide (13).
-	if hold > 0 {
+	if d.hold > 0 {
 		d.open(resolves) // Alice reaches Carol before Bob does.
 	}
 	d.tell(bobName, "resolve")
-	if hold == 0 {
+	if d.hold == 0 {
 		d.await(7, 1)
 		d.open(resolves)
 		d.await(13, 1)
@@ -100,7 +103,7 @@ func (d *director) gather() {
 	d.folder, d.err = os.MkdirTemp("", "vatnode-demo-")
 	var join []string
 	for _, name := range []string{carolName, aliceName, bobName} {
-		d.start(&settings{Name: name, Folder: filepath.Join(d.folder, name), Join: join, Key: key, Hold: d.hold})
+		d.start(&settings{Name: name, Folder: filepath.Join(d.folder, name), Join: join, Key: key, Hold: d.hold, Actors: d.actors})
 		join = []string{d.states[carolName].Gossip}
 	}
 	for _, name := range playerNames {
@@ -149,6 +152,7 @@ func (d *director) ask(name string, o order) {
 	}
 	d.states[name] = s
 	d.events[name] = append(d.events[name], s.Events...)
+	d.entries[name] = append(d.entries[name], s.Entries...)
 	for _, e := range s.Events {
 		if e.Out {
 			d.onWay++

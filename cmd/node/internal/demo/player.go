@@ -47,16 +47,19 @@ type settings struct {
 	Name, Folder string
 	Join         []string      // gossip addresses
 	Key          []byte        // the gossip key
+	Actors       bool          // record the messages that entries receive
 	Hold         time.Duration // delay of the link from Bob to Carol
 }
 
 // A state is the answer to an order.
 type state struct {
+	ID      transport.VatID
 	Gossip  string
-	Members int           // of the cluster, as the player sees it
-	Events  []trace.Event // messages since the last answer
-	Calls   []string      // all calls of the player's objects, in order
-	Result  string        // of creek
+	Members int              // of the cluster, as the player sees it
+	Events  []trace.Event    // messages since the last answer
+	Entries []vat.EntryEvent // likewise, for the messages to its entries
+	Calls   []string         // all calls of the player's objects, in order
+	Result  string           // of creek
 	Tables  vat.Tables
 	Error   string
 }
@@ -141,7 +144,7 @@ func (p *player) obey(ctx context.Context, o order) any {
 	}
 	var now state // It is read without the lock, which a turn of the vat may need in tap.
 	if p.vat != nil {
-		now = state{Gossip: p.member.GossipAddr(), Members: len(p.member.Members()), Tables: p.vat.Tables()}
+		now = state{ID: p.vat.ID(), Gossip: p.member.GossipAddr(), Members: len(p.member.Members()), Tables: p.vat.Tables()}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -149,8 +152,8 @@ func (p *player) obey(ctx context.Context, o order) any {
 		p.state.Error = err.Error()
 	}
 	answer := p.state
-	answer.Gossip, answer.Members, answer.Tables = now.Gossip, now.Members, now.Tables
-	p.state.Events = nil
+	answer.ID, answer.Gossip, answer.Members, answer.Tables = now.ID, now.Gossip, now.Members, now.Tables
+	p.state.Events, p.state.Entries = nil, nil
 	return answer
 }
 
@@ -185,6 +188,9 @@ func (p *player) start(ctx context.Context) error {
 	})
 	if err != nil {
 		return errors.Join(err, p.member.Close(), network.Close())
+	}
+	if p.Actors {
+		p.vat.Observe(vat.Observer{Entry: p.recordEntry})
 	}
 	return nil
 }
@@ -264,4 +270,10 @@ func (p *player) tap(tapped vat.TapEvent) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.state.Events = append(p.state.Events, event)
+}
+
+func (p *player) recordEntry(e vat.EntryEvent) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state.Entries = append(p.state.Entries, e)
 }

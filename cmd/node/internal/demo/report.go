@@ -23,13 +23,14 @@ const MaxHold = time.Minute
 type Options struct {
 	Hold    time.Duration // delays the link from Bob to Carol
 	Mermaid bool          // write a sequence diagram
+	Actors  bool          // write the messages that entries receive, in place of those on the wire
 	Trace   io.Writer     // gets the exchange as JSON lines; may be nil
 }
 
 // Run plays the scenario, removes all processes and files, and then writes the exchange and the
 // verdict.
 func Run(ctx context.Context, opts Options, stdout, stderr io.Writer) error {
-	d := play(ctx, opts.Hold)
+	d := play(ctx, opts)
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
 	}
@@ -40,9 +41,12 @@ func Run(ctx context.Context, opts Options, stdout, stderr io.Writer) error {
 			return fmt.Errorf("--trace: %w", err)
 		}
 	}
-	if opts.Mermaid {
+	switch {
+	case opts.Mermaid:
 		err = errors.Join(trace.WriteMermaid(stdout, playerNames, exchange), v.write(stderr))
-	} else {
+	case opts.Actors:
+		err = errors.Join(d.writeEntries(stdout), v.write(stdout))
+	default:
 		_, err = fmt.Fprintln(stdout, "row  from  -> to     message")
 		err = errors.Join(err, trace.WriteText(stdout, exchange), v.write(stdout))
 	}
@@ -55,6 +59,28 @@ func Run(ctx context.Context, opts Options, stdout, stderr io.Writer) error {
 		}
 	}
 	return errVerdict
+}
+
+// writeEntries lists the messages that each player's entries have received, in order. It names sessions after their peers.
+func (d *director) writeEntries(w io.Writer) error {
+	const format = "%-6s %-28s %-10s %s\n"
+	var pairs []string
+	for name, s := range d.states {
+		pairs = append(pairs, "session/"+s.ID.Short(), "session/"+name)
+	}
+	names := strings.NewReplacer(pairs...)
+	var b strings.Builder
+	fmt.Fprintf(&b, format, "vat", "actor", "in state", "receives")
+	for i, name := range playerNames {
+		if i > 0 {
+			b.WriteByte('\n')
+		}
+		for _, e := range d.entries[name] {
+			fmt.Fprintf(&b, format, name, names.Replace(e.ID), e.State, e.Message)
+		}
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
 }
 
 func writeTrace(w io.Writer, exchange []trace.Message, v *verdict) error {
