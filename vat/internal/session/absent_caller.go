@@ -60,7 +60,7 @@ func (a *answer) awaitCaller(msg *rpc.Message) {
 		caller = v.Session(id)
 		caller.AddAddresses(msg.Await.Addresses)
 		if caller.IsOpen() {
-			a.Receive(msgAnnounce{caller})
+			a.Receive(msgAnnounce{caller, true})
 			return
 		}
 	}
@@ -133,7 +133,7 @@ func (s *Session) answerWaiting() {
 	for e := all.Front(); e != nil; {
 		a := e.Value.(*answer)
 		if e = e.Next(); s.IsOpen() && a.state == answerUnannounced {
-			a.Receive(msgAnnounce{s})
+			a.Receive(msgAnnounce{s, true})
 		} else {
 			a.relayIfReady()
 		}
@@ -148,7 +148,7 @@ func (a *answer) relayIfReady() {
 	v := a.s.vat
 	place := v.absent.places[a]
 	if s := v.sessions[place.caller]; s == nil || s.hasEnded() || s.graceDeadline == 0 || s.isGraceOver || place.isUrgent {
-		a.Receive(msgAnnounce{nil})
+		a.Receive(msgAnnounce{isConnected: false})
 	}
 }
 

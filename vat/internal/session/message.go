@@ -14,6 +14,7 @@ import (
 // in transit between two entries, where another one could overtake it. As a result, Receive is reentrant.
 //
 // Messages are passed by value. They stay on the stack as long as Receive is called on a concrete type and doesn't retain them.
+// A message that is a single pointer counts as retained if that pointer is, and then all messages of its kind move to the heap.
 
 // Messages from the peer, which the session has checked and routed by id. Each kind's Receive says what they mean to it.
 type (
@@ -47,7 +48,7 @@ type (
 
 	msgAccepted        struct{}
 	msgResend          struct{ next graph.Destination }
-	msgAcceptLost      struct{ err *rpc.Exception }
+	msgAcceptLost      struct{ err error }
 	msgRequestRedirect struct{}
 
 	msgResults     struct{}
@@ -56,7 +57,10 @@ type (
 	msgTargetMoved struct{ to graph.Destination }
 	msgAcknowledge struct{}
 	msgClaimed     struct{}
-	msgAnnounce    struct{ caller *Session } // nil if the caller is unreachable
+	msgAnnounce    struct {
+		caller      *Session
+		isConnected bool
+	}
 
 	msgResolved struct{}
 	msgRevoke   struct{}

@@ -137,7 +137,7 @@ func TestAnswerStates(t *testing.T) {
 		{in{msgStop{}, finish}, "returned closed", "cancel return:exception"},
 		{in{msgSessionLost{}}, "closed", "cancel"},
 		{in{msgForwarded{&rpc.Message{Returns: rpc.AwaitFromThirdParty}}}, "returned", "return:await"},
-		{in{toYourself, msgTake{}, finish}, "held elsewhere closed", "cancel return:elsewhere"},
+		{in{toYourself, msgTake{}, finish}, "reserved elsewhere closed", "cancel return:elsewhere"},
 		{in{kept, msgClaimed{}}, "elsewhere elsewhere", "return:elsewhere"},
 		{in{toThird, finish}, "unannounced closed", "cancel return:elsewhere"},
 		{in{toThird, msgAnnounce{}, finish}, "unannounced elsewhere closed", "return:elsewhere thirdPartyAnswer"},
@@ -145,8 +145,8 @@ func TestAnswerStates(t *testing.T) {
 	checkLives(t, "needed by others", call(func(_ *testbed, r *Response) { r.Hold() }), lives{
 		{in{finish}, "closed", "return:canceled"},
 		{in{msgAcknowledge{}}, "closed", "return:results"},
-		{in{toYourself, msgSessionLost{}}, "held closed", "cancel return:elsewhere"},
-		{in{toYourself, msgTake{}, msgSessionLost{}}, "held elsewhere closed", "return:elsewhere"},
+		{in{toYourself, msgSessionLost{}}, "reserved closed", "cancel return:elsewhere"},
+		{in{toYourself, msgTake{}, msgSessionLost{}}, "reserved elsewhere closed", "return:elsewhere"},
 	})
 	results := func(caps ...graph.Destination) func(*testbed, *recorder) subject[answerMessage] {
 		return call(func(_ *testbed, r *Response) {
@@ -303,5 +303,25 @@ func TestTracer(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("traced %q, want %q", got, want)
+	}
+}
+
+// TestMessagesStayOnTheStack sends each kind a message that has no effect, but would need memory if Receive let it escape.
+func TestMessagesStayOnTheStack(t *testing.T) {
+	b := newTestbed()
+	q, a, r, e := b.s.ask(nil), b.s.newAnswer(1, answersCall), b.s.importCap(1), b.s.exports.get(0)
+	closed, call := &embargo{state: embargoClosed}, b.call()
+	q.holds, e.sent = 1000, 1<<30
+	call.Results.Forget()
+	for kind, send := range map[entryKind]func(){
+		kindQuestion: func() { q.pipelined = call; q.Receive(msgResend{b.object}) },
+		kindAnswer:   func() { a.Receive(msgTargetMoved{b.object}) },
+		kindImport:   func() { r.Receive(msgResolve{&rpc.Message{Exception: errCanceled}}) },
+		kindExport:   func() { e.Receive(msgRelease{1000 + e.id}) }, // Go boxes constants and small numbers for free.
+		kindEmbargo:  func() { closed.Receive(msgLift{b.object}) },
+	} {
+		if n := testing.AllocsPerRun(100, send); n > 0 {
+			t.Errorf("a message to the %s takes %v allocations: see message.go", kind, n)
+		}
 	}
 }

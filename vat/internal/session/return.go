@@ -15,7 +15,7 @@ func (s *Session) checkReturn(msg *rpc.Message) error {
 	case rpc.Results:
 		return s.checkCaps(msg.Payload.Caps...)
 	case rpc.TakeFromOtherQuestion:
-		if answer := s.answers.get(msg.OtherQuestion); answer == nil || answer.state != answerHeld {
+		if answer := s.answers.get(msg.OtherQuestion); answer == nil || answer.state != answerReserved {
 			return fault("Return takes the results of question %d, which does not keep them", msg.OtherQuestion)
 		}
 	case rpc.AwaitFromThirdParty:
