@@ -56,7 +56,9 @@ func (c *typeChecker) check(t *testing.T, dir string) (map[string]*ast.File, *ty
 		all, byName[name] = append(all, f), f
 	}
 	config := types.Config{Importer: c.importer}
-	info := &types.Info{Uses: map[*ast.Ident]types.Object{}, Types: map[ast.Expr]types.TypeAndValue{}}
+	info := &types.Info{
+		Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}, Types: map[ast.Expr]types.TypeAndValue{},
+	}
 	if _, err := config.Check(dir, c.set, all, info); err != nil {
 		t.Fatal(err)
 	}
