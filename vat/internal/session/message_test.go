@@ -325,3 +325,19 @@ func TestMessagesStayOnTheStack(t *testing.T) {
 		}
 	}
 }
+
+// A promise can be resolved for the peer while it is still a promise here. If it is exported again, it needs a new id.
+func TestResolvedPromiseGetsNewID(t *testing.T) {
+	b := newTestbed()
+	host := b.v.Session("host")
+	host.Open(AllFeatures)
+	promise := host.importPromise(1)
+	first := b.s.export(promise.Hold())
+	first.Receive(msgResolved{})
+	if first.state != exportSettled {
+		t.Fatalf("the export is %v, want settled by a handoff", first.state)
+	}
+	if again := b.s.export(promise.Hold()); again == first {
+		t.Error("a resolved promise is sent again")
+	}
+}
