@@ -8,6 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/relay"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -161,7 +162,7 @@ func actorAt[C ref.Kind](ctx context.Context, v *Vat, function string, x C) (*ac
 	if err := r.Resolve(ctx); err != nil {
 		return nil, fmt.Errorf("vat: %s: %w", function, err)
 	}
-	if h, isDurable := durableActorAt(r); isDurable {
+	if h, isDurable := relay.DurableActorAt(r); isDurable {
 		return h, nil
 	}
 	h := r.HostOf()

@@ -23,8 +23,8 @@ func (v *Vat) close() error {
 func (v *Vat) end() {
 	v.cancel()
 	v.local.EndLossWatches()
-	v.endRelays()
-	v.endGuards()
+	v.relays.Close()
+	v.guards.Close()
 	if v.offer.shared != nil {
 		v.local.Loop.Run(v.offer.shared.Release)
 	}

@@ -1,9 +1,12 @@
 package vat
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -13,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/narrow"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -22,6 +26,8 @@ const (
 	Forbidden ErrorCode = "the reference does not allow this call"
 	Revoked   ErrorCode = "the reference was revoked"
 )
+
+var narrowErrors = narrow.NewErrors(Forbidden, Revoked)
 
 // Narrow returns an attenuated (restricted) reference to x's object, and a Grant that revokes it:
 //
@@ -72,7 +78,7 @@ type Grant struct {
 
 // begin narrows object at its host, or in the vat of g if the host can't. The caller must release the client.
 func (g *Grant) begin(ctx context.Context, object ref.Ref, t terms) (narrowed capnp.Client, err error) {
-	if err := errors.Join(t.err, capability.CheckMethods(t.methods)); err != nil {
+	if err := errors.Join(t.err, capability.CheckMethods(t.allowed.Methods)); err != nil {
 		return narrowed, err
 	}
 	if err := object.Resolve(ctx); err != nil {
@@ -95,7 +101,7 @@ func (g *Grant) begin(ctx context.Context, object ref.Ref, t terms) (narrowed ca
 	g.host = v.ID()
 	v.local.Loop.Run(func() {
 		var gate graph.Destination
-		if gate, g.id, err = v.narrow(dest, t, nil); err == nil {
+		if gate, g.id, err = v.guards.Narrow(dest, t.allowed, nil); err == nil {
 			narrowed = v.local.Client(gate)
 		}
 	})
@@ -109,7 +115,7 @@ func (g *Grant) ask(ctx context.Context, c capnp.Client, t terms) (capnp.Client,
 		if err != nil {
 			return err
 		}
-		return errors.Join(t.write(to), p.SetObject(c.AddRef()))
+		return errors.Join(t.allowed.Write(to), p.SetObject(c.AddRef()))
 	})
 	defer release()
 	results, err := answer.Struct()
@@ -135,7 +141,7 @@ func (g *Grant) Revoke(ctx context.Context) error {
 	switch v := g.vat; {
 	case !narrowed.IsValid():
 	case g.host == v.ID():
-		if err := v.awaitSettled(ctx, func(settled func(error)) { v.revokeGuard(g.id, settled) }); err != nil {
+		if err := v.guards.AwaitSettled(ctx, func(settled func(error)) { v.guards.Revoke(g.id, settled) }); err != nil {
 			return errcode.Wrapf("vat: Revoke: %w", err)
 		}
 	default:
@@ -161,4 +167,39 @@ func (g *Grant) revokeBy(ctx context.Context, c capnp.Client) error {
 	defer release()
 	_, err := answer.Struct()
 	return gocapnp.WithoutMethod(err)
+}
+
+// A Narrowed describes a result of [Narrow] whose calls a vat checks.
+type Narrowed struct {
+	ID      string            // a secret, for Vat.RevokeNarrowed
+	By      transport.VatID   // the vat that called Narrow
+	Holders []transport.VatID // peers that hold it, or a reference obtained through it
+	Methods []string          // as named by By; empty means all
+	Expires time.Time         // zero means never
+}
+
+// Narrowed returns the narrowed references that v checks, sorted by ID.
+func (v *Vat) Narrowed() (all []Narrowed) {
+	_, holders := v.holders()
+	v.local.Loop.Run(func() {
+		for g := range v.guards.Active {
+			n := Narrowed{ID: g.ID, By: g.By, Holders: holders[g], Expires: g.Until}
+			for _, m := range g.Methods {
+				n.Methods = append(n.Methods, m.MethodName)
+			}
+			all = append(all, n)
+		}
+	})
+	slices.SortFunc(all, func(a, b Narrowed) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+// RevokeNarrowed is like Grant.Revoke, for the vat that checks the reference. It reports whether there was one with
+// this id.
+func (v *Vat) RevokeNarrowed(id string) (found bool) {
+	err := v.guards.AwaitSettled(context.Background(), func(settled func(error)) { found = v.guards.Revoke(id, settled) })
+	if err != nil {
+		v.log.Warn("a narrowed reference was revoked", "err", err)
+	}
+	return found
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/driver"
+	"github.com/vatwork/vatwork/vat/internal/narrow"
+	"github.com/vatwork/vatwork/vat/internal/relay"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -72,7 +74,7 @@ func referenceOf(h session.Held) Reference {
 func (v *Vat) eachReference(f func(parts.Reference) (goesOn bool)) {
 	v.eachHeld(func(h session.Held) bool {
 		var grant *capability.Grant
-		h.Object, grant = behindRelays(h.Object)
+		h.Object, grant = relay.Behind(h.Object)
 		r := referenceOf(h)
 		named := parts.Reference{Holder: string(r.Holder), Host: string(r.Host), Introducer: string(r.Introducer), Object: r.Object, Method: r.Method}
 		if grant != nil {
@@ -80,25 +82,6 @@ func (v *Vat) eachReference(f func(parts.Reference) (goesOn bool)) {
 		}
 		return f(named)
 	})
-}
-
-// behindRelays follows relays from o, which may be nil, to a grant's relay or to the last object in this vat. It runs in a turn.
-func behindRelays(o *session.Object) (*session.Object, *capability.Grant) {
-	for i := 0; o != nil && i < session.MaxRelays; i++ {
-		relay, isRelay := o.Host.(*relayHost)
-		if !isRelay || relay.to == nil {
-			break
-		}
-		if grant, isGrant := relay.cfg.Context.(*capability.Grant); isGrant {
-			return o, grant
-		}
-		next, isLocal := session.Behind(relay.to, nil).(*session.Object)
-		if !isLocal {
-			break
-		}
-		o = next
-	}
-	return o, nil
 }
 
 // RelayHolders returns the peers whose references go through each relay of v.
@@ -110,20 +93,20 @@ func (v *Vat) RelayHolders() map[*Relay][]transport.VatID {
 }
 
 // holders returns the peers whose references lead through each relay and guard.
-func (v *Vat) holders() (ofRelays map[*Relay][]transport.VatID, ofGuards map[*guard][]transport.VatID) {
-	ofRelays, ofGuards = map[*Relay][]transport.VatID{}, map[*guard][]transport.VatID{}
+func (v *Vat) holders() (ofRelays map[*Relay][]transport.VatID, ofGuards map[*narrow.Guard][]transport.VatID) {
+	ofRelays, ofGuards = map[*Relay][]transport.VatID{}, map[*narrow.Guard][]transport.VatID{}
 	v.eachHeld(func(h session.Held) bool {
 		holder := transport.VatID(h.Holder)
 		if h.Object != nil {
-			if x, ok := h.Object.Host.(*relayHost); ok {
+			if x := relay.Of(h.Object); x != nil {
 				addHolder(ofRelays, (*Relay)(x), holder)
 			}
 		}
 		for _, m := range h.Membranes {
 			switch owner := m.Owner.(type) {
-			case *Relay:
-				addHolder(ofRelays, owner, holder)
-			case *guard:
+			case *relay.Relay:
+				addHolder(ofRelays, (*Relay)(owner), holder)
+			case *narrow.Guard:
 				addHolder(ofGuards, owner, holder)
 			}
 		}

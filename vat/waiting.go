@@ -18,14 +18,10 @@ type Waiting struct {
 func (v *Vat) Waiting() []Waiting {
 	byName := map[string]Waiting{}
 	v.local.Loop.Run(func() {
-		for x, name := range v.relayNames {
+		v.relays.EachNamed(func(name string, calls int, why error) {
 			w := byName[name]
-			w.Name, w.Why = name, cmp.Or(w.Why, (*relayHost)(x).Waits())
-			if x.next != nil {
-				w.Calls += x.next.Waiting()
-			}
-			byName[name] = w
-		}
+			byName[name] = Waiting{Name: name, Calls: w.Calls + calls, Why: cmp.Or(w.Why, why)}
+		})
 	})
 	return slices.SortedFunc(maps.Values(byName), func(a, b Waiting) int { return cmp.Compare(a.Name, b.Name) })
 }

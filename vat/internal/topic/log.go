@@ -1,4 +1,4 @@
-package vat
+package topic
 
 // A topicLog holds the values of a Topic that are kept, or that a subscriber has yet to read. A value's position is the
 // number of values before it. The log only counts the readers at each position, so its operations take constant time,

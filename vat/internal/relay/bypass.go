@@ -1,10 +1,11 @@
-package vat
+package relay
 
 import (
 	"context"
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -13,8 +14,11 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/shutdown"
 )
 
-// relayDrain is a Relay as a stop.Relay. It keeps these methods out of the API.
+// relayDrain is a Relay as a stop.Relay.
 type relayDrain Relay
+
+// Drain returns the view of x that a graceful stop needs.
+func (x *Relay) Drain() stop.Relay { return (*relayDrain)(x) }
 
 // OnToken implements stop.Relay. It is called before the relay gets its first call.
 func (x *relayDrain) OnToken(f func()) { x.onToken = f }
@@ -24,14 +28,14 @@ func (x *relayDrain) OnCall(f func()) { x.onCall = f }
 
 // HasCalls implements stop.Relay.
 func (x *relayDrain) HasCalls() (has bool) {
-	x.vat.local.Loop.Run(func() { has = x.next != nil && x.next.Waiting() > 0 })
+	x.table.local.Loop.Run(func() { has = x.next != nil && x.next.Waiting() > 0 })
 	return has
 }
 
 // WithToken implements stop.Relay.
 func (x *relayDrain) WithToken(ctx context.Context, onlyCallbacks bool) (_ context.Context, isWaiting bool) {
 	var token *rpc.Token
-	x.vat.local.Loop.Run(func() {
+	x.table.local.Loop.Run(func() {
 		for _, c := range (*Relay)(x).waitingCalls() {
 			if mayBypass(c, onlyCallbacks) {
 				token = c.Caller.Token
@@ -46,7 +50,7 @@ func (x *relayDrain) WithToken(ctx context.Context, onlyCallbacks bool) (_ conte
 
 // Bypass implements stop.Relay.
 func (x *relayDrain) Bypass(c capnp.Client, onlyCallbacks bool) (previous capnp.Client) {
-	local, relay := x.vat.local, (*Relay)(x)
+	local, relay := x.table.local, (*Relay)(x)
 	to := local.Find(c)
 	c.Release()
 	local.Loop.RunAfter(func() {
@@ -104,11 +108,11 @@ func (x *Relay) promoteEarlier(c *session.Call) {
 // waitingCalls returns the calls that wait for Connect, oldest first. It runs in a turn.
 func (x *Relay) waitingCalls() []*session.Call { return session.WaitingAt(x.next.Reference()) }
 
-// heldWork counts the calls of local code that wait at relays for a host that is about to be there. It runs in a turn.
+// HeldWork counts the calls of local code that wait at relays for a host that is about to be there. It runs in a turn.
 // Sessions count the calls of peers, and the engine counts messages.
-func (v *Vat) heldWork() shutdown.Held {
+func (t *Table) HeldWork() shutdown.Held {
 	held := shutdown.Held{Hostless: map[*session.Response]bool{}}
-	for x := range v.relays {
+	for x := range t.relays {
 		if x.next == nil || x.onToken == nil {
 			continue
 		}
@@ -124,21 +128,21 @@ func (v *Vat) heldWork() shutdown.Held {
 	return held
 }
 
-// answerDrainStatus implements session.Config.DrainStatus.
-func (v *Vat) answerDrainStatus(call *session.Call) {
+// AnswerDrainStatus implements session.Config.DrainStatus.
+func (t *Table) AnswerDrainStatus(call *session.Call) {
 	held := engine.HeldCalls{}
-	for x := range v.relays {
+	for x := range t.relays {
 		if x.next == nil || x.onToken == nil {
 			continue
 		}
 		for _, c := range x.waitingCalls() {
-			held[c.Results] = func(t *rpc.Token) { x.inheritToken(c, t) }
+			held[c.Results] = func(token *rpc.Token) { x.inheritToken(c, token) }
 		}
 	}
 	if call.Caller.DrainToken() != nil {
-		v.local.Unblock(call.From, held)
+		t.local.Unblock(call.From, held)
 	}
-	v.stop.AnswerStatus(call)
+	t.stop.AnswerStatus(call)
 }
 
 // inheritToken lets c, a waiting call, take the bypass. It runs in a turn.

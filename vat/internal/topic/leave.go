@@ -1,4 +1,4 @@
-package vat
+package topic
 
 import (
 	"context"
@@ -19,7 +19,7 @@ func (t *Topic[T]) awaitBacklog(s *subscriber, delivery context.Context) (isUp b
 		before = t.progress(s)
 	}
 	for {
-		if !clock.Sleep(delivery, topicFlush) {
+		if !clock.Sleep(delivery, FlushTime) {
 			return false
 		}
 		if !s.mayFinish() {

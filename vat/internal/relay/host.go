@@ -1,4 +1,4 @@
-package vat
+package relay
 
 import (
 	"context"
@@ -17,13 +17,14 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/narrow"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// relayHost is a Relay as the engine sees it. It keeps these methods out of the API.
+// relayHost is a Relay as the engine sees it.
 type relayHost Relay
 
 var (
@@ -39,8 +40,8 @@ type actorFront = dormant.Front[*actors.Host] // embedded under an unexported na
 // isFront reports whether the relay stands for a durable object.
 func (x *relayHost) isFront() bool { return dormant.ActorBehind(&x.actorFront) != nil }
 
-// durableActorAt returns the actor of the durable object whose relay r leads to. It is nil if the object is evicted.
-func durableActorAt(r *engine.Ref) (h *actors.Host, isDurable bool) {
+// DurableActorAt returns the actor of the durable object whose relay r leads to. It is nil if the object is evicted.
+func DurableActorAt(r *engine.Ref) (h *actors.Host, isDurable bool) {
 	x, _ := r.ObjectHost().(*relayHost)
 	if x == nil || !x.isFront() {
 		return nil, false
@@ -61,7 +62,7 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	case x.err != nil:
 		c.Refuse(fault.ExceptionOf(x.err))
 	case x.cfg.Distribute != nil:
-		x.forward(c, x.vat.local.Target(x.distribute(c)), x.membrane)
+		x.forward(c, x.table.local.Target(x.distribute(c)), x.membrane)
 	default:
 		to := x.bypassFor(c)
 		if to == nil {
@@ -82,7 +83,7 @@ func (x *Relay) distribute(c *session.Call) capnp.Client {
 	return x.group.At(slot)
 }
 
-// SetGroup makes a relay with RelayConfig.Distribute send each message to a member that has room. It is called in a turn.
+// SetGroup makes a relay with Config.Distribute send each message to a member that has room. It is called in a turn.
 func (h *relayHost) SetGroup(g *flow.Group) { h.group = g }
 
 // takesBatch reports whether x can forward a peer's batch as a whole. Only a durable object's relay knows that its next object
@@ -114,7 +115,7 @@ func (x *Relay) openSwitch() {
 
 // closeSwitch is called in a turn, before x.to changes.
 func (x *Relay) closeSwitch() {
-	x.vat.local.NoteRelayChange()
+	x.table.local.NoteRelayChange()
 	x.object.Pass = nil
 	x.current.Swap(nil).Close()
 }
@@ -127,14 +128,14 @@ func (x *Relay) answerWatch(c *session.Call) turns.Task {
 	if x.ended == nil {
 		x.ended = make(chan struct{})
 	}
-	return engine.Answer(x.vat.local.Engine, c, func(m *engine.Incoming) error {
+	return engine.Answer(x.table.local.Engine, c, func(m *engine.Incoming) error {
 		return m.Park(x.ended, func() error { return x.err })
 	})
 }
 
-// answerBy forwards c to the result of a function in RelayConfig.Answer, which may block.
+// answerBy forwards c to the result of a function in Config.Answer, which may block.
 func (x *Relay) answerBy(c *session.Call, answer func() capnp.Client) turns.Task {
-	local := x.vat.local
+	local := x.table.local
 	c.Object.Hold()
 	bound := engine.BoundOf(c)
 	c.Owner = nil // Owner may be the memory for a method, and no method runs here that could be canceled.
@@ -159,7 +160,7 @@ func (x *Relay) destination() graph.Destination {
 	}
 	if x.to == nil {
 		x.promises++
-		x.next, x.to = x.vat.local.BeginPromise(func() {
+		x.next, x.to = x.table.local.BeginPromise(func() {
 			x.promises--
 			x.checkUnused()
 		})
@@ -176,7 +177,7 @@ func (x *Relay) destination() graph.Destination {
 // forward forwards c to d, between turns, through m unless that is nil. It takes ownership of d.
 func (x *Relay) forward(c *session.Call, d graph.Destination, m *session.Membrane) {
 	defer d.Release()
-	x.vat.core.CountProxied(c, d, session.ProxiedRelay)
+	x.table.core.CountProxied(c, d, session.ProxiedRelay)
 	if m != nil {
 		engine.Bind(c, x.cfg.Context)
 		m.Forward(c, d)
@@ -196,10 +197,10 @@ func (x *Relay) forward(c *session.Call, d graph.Destination, m *session.Membran
 	c.EndIn(next, d)
 }
 
-// newMembrane returns a membrane that enforces RelayConfig.Context and RelayConfig.Only.
+// newMembrane returns a membrane that enforces Config.Context and Config.Only.
 func (x *Relay) newMembrane() *session.Membrane {
-	ctx, only := x.cfg.Context, newMethodSet(x.cfg.Only)
-	m := x.vat.core.NewMembrane()
+	ctx, only := x.cfg.Context, narrow.NewMethodSet(x.cfg.Only)
+	m := x.table.core.NewMembrane()
 	m.Owner, m.IsShallow, m.Unused = x, only == nil, func() {}
 	m.Check = func(c *session.Call, isCallback bool) error {
 		if ctx != nil && ctx.Err() != nil { // The membrane is revoked a moment later.
@@ -213,15 +214,15 @@ func (x *Relay) newMembrane() *session.Membrane {
 		if only == nil {
 			return nil
 		}
-		x.vat.dropClients(c)
-		if isCallback || isAlwaysAllowed(c) {
+		x.table.guards.DropClients(c)
+		if isCallback || narrow.IsAlwaysAllowed(c) {
 			return nil
 		}
-		return only.check(c.Method)
+		return x.table.guards.CheckMethod(only, c.Method)
 	}
 	if ctx != nil {
 		stop := context.AfterFunc(ctx, func() {
-			x.vat.local.Loop.Do(turns.Func(func() { m.Revoke(fault.ExceptionOf(context.Cause(ctx))) }))
+			x.table.local.Loop.Do(turns.Func(func() { m.Revoke(fault.ExceptionOf(context.Cause(ctx))) }))
 		})
 		m.Unused = func() { stop() }
 	}
@@ -264,7 +265,7 @@ func (h *relayHost) FoundBy() string {
 // AwaitHost implements engine.NamedRelay. It holds the promise that calls would wait on, so it learns of a host even if the
 // relay leaves that again at once.
 func (h *relayHost) AwaitHost(cancel <-chan struct{}) (to graph.Destination) {
-	x, loop := (*Relay)(h), h.vat.local.Loop
+	x, loop := (*Relay)(h), h.table.local.Loop
 	for {
 		var changed *chan struct{}
 		isWaiting, isMissing := false, false
@@ -325,8 +326,13 @@ func (h *relayHost) Unused(o *session.Object) turns.Task {
 // checkUnused closes the channel of Unused if nothing refers to the relay and no call waits. It runs in a turn.
 func (x *Relay) checkUnused() {
 	if x.isReleased && x.promises == 0 {
-		delete(x.vat.relays, x)
-		delete(x.vat.relayNames, x)
+		delete(x.table.relays, x)
+		delete(x.table.names, x)
 		x.endUse()
 	}
+}
+
+// DescribeMailbox implements session.MailboxHost.
+func (h *relayHost) DescribeMailbox(isIndirect bool) *rpc.Mailbox {
+	return flow.DescribeMailbox(h.object, isIndirect || !h.isFront()) // A durable object's relay is its own capability.
 }

@@ -1,4 +1,4 @@
-package vat
+package relay
 
 import (
 	"context"
@@ -13,14 +13,14 @@ import (
 
 // guardGrant adapts the membrane of a new relay to a durable object's grant.
 func (x *Relay) guardGrant(m *session.Membrane, g *capability.Grant) {
-	check, unused, loop := m.Check, m.Unused, x.vat.local.Loop
+	check, unused, loop := m.Check, m.Unused, x.table.local.Loop
 	start := time.Now()
 	m.GatesCallbacks, m.Clock = true, func() time.Duration { return time.Since(start) }
 	m.Check = func(c *session.Call, isCallback bool) error {
 		if err := check(c, isCallback); err != nil {
 			return err
 		}
-		x.vat.dropClients(c)
+		x.table.guards.DropClients(c)
 		if c.Object == x.object {
 			return nil
 		}
@@ -47,7 +47,7 @@ func (x *Relay) guardGrant(m *session.Membrane, g *capability.Grant) {
 	g.InTurn = loop.Run
 	g.WatchMessages = func() func() {
 		unfinished := m.WatchMessages()
-		return func() { x.vat.stop.GrantDropped(unfinished()) }
+		return func() { x.table.stop.GrantDropped(unfinished()) }
 	}
 	g.LongestCall = func() (age time.Duration, exists bool) {
 		now, peers := m.Clock(), []*session.Session(nil)
@@ -62,7 +62,7 @@ func (x *Relay) guardGrant(m *session.Membrane, g *capability.Grant) {
 			}
 		}
 		for _, peer := range peers {
-			x.vat.stop.FindLongLived(peer)
+			x.table.stop.FindLongLived(peer)
 		}
 		return age, exists
 	}

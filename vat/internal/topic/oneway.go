@@ -1,10 +1,11 @@
-package vat
+package topic
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"runtime"
+	"slices"
 	"sync/atomic"
 
 	"capnproto.org/go/capnp/v3/exc"
@@ -16,36 +17,16 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/collector"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// SubscribeOneWay is like [Topic.Subscribe], but delivers the values as one-way messages: deliver gets a context from
-// [OneWay], and is usually a subscriber's method without results. That is several times faster for local
-// subscribers, and a remote one isn't limited to one value per round trip. Many subscribers on another node should share
-// one subscription, as in the example.
-//
-//	func (m *match) Spectate(ctx context.Context, s game.Spectator) error {
-//		return m.moves.SubscribeOneWay(ctx, s.Moved)
-//	}
-//
-// Values wait in the subscriber's mailbox first. While that or its connection is full, they wait in the topic and count
-// toward Topic.Backlog. Other subscribers are not delayed, even if deliver itself blocks.
-//
-// The subscription ends for the same reasons as that of Subscribe, and returns the reason given to Close only when all
-// its messages have run. A message that fails, because the method returns an error or the subscriber is gone, ends it with
-// that error. It is also a [DeadLetter], unless the subscriber has left: it has canceled the subscription, is disconnected, or
-// fails with [Revoked].
-//
-// Messages that were sent still run after the subscription has ended, unlike with Subscribe. Only a subscriber that cancels its
-// call also cancels those that haven't run within a second. A deadline or cancellation that the call's method adds to ctx doesn't.
-// Outside of a running method, ctx stands for that call.
-//
-// deliver is called for one value at a time, but on other goroutines than the caller's. It is not called after
-// SubscribeOneWay has returned.
-func (t *Topic[T]) SubscribeOneWay(ctx context.Context, deliver func(context.Context, T) error) error {
-	x := &topicSender[T]{isInBubble: collector.InBubble(), stopped: make(chan struct{})}
+// SubscribeOneWay implements vat.Topic.SubscribeOneWay.
+func (t *Topic[T]) SubscribeOneWay(ctx context.Context, cfg Config, deliver func(context.Context, T) error) error {
+	x := &topicSender[T]{isInBubble: collector.InBubble(), codes: cfg.Errors, stopped: make(chan struct{})}
 	x.topicStream, x.own.sender = topicStream[T]{t, &x.own}, x
 	ctx, x.deliver = t.afterCommit(ctx, &x.own, deliver)
-	return t.subscribe(ctx, &x.own, x.run)
+	return t.subscribe(ctx, &x.own, cfg.Keep, x.run)
 }
 
 // A oneWaySender is a topicSender of any type.
@@ -69,6 +50,7 @@ type topicSender[T any] struct {
 	tally       engine.Tally
 	isInBubble  bool        // of synctest, which can't share goroutines
 	hasReturned atomic.Bool // of run
+	codes       *Errors
 
 	stopped chan struct{} // is closed when the job has run for the last time, and has set these:
 	step    subscriberStep
@@ -93,7 +75,7 @@ func (x *topicSender[T]) run(ctx, delivery context.Context) error {
 			}
 		}
 	})
-	if x.isCanceled() || errors.Is(context.Cause(delivery), errStopped) {
+	if x.isCanceled() || errors.Is(context.Cause(delivery), x.codes.Stopped) {
 		x.tally.Withdraw()
 	} else if ctx.Err() != nil {
 		x.tally.CutOff(x.ctx)
@@ -163,8 +145,9 @@ func (x *topicSender[T]) Failed(err error) {
 // HasLeft implements engine.TallyOwner. A message's error can overtake the cancellation, so it may be the only sign. A subscriber
 // whose method returns the error of a lost backend hasn't left.
 func (x *topicSender[T]) HasLeft(err error) bool {
-	_, isOfBackend := DetailOf(err, errcode.ReturnedID)
-	return x.isCanceled() || errors.Is(err, errStopped) || errors.Is(err, Revoked) || exc.IsType(err, exc.Disconnected) && !isOfBackend
+	isOfBackend := slices.ContainsFunc(fault.DetailsOf(err), func(d rpc.Detail) bool { return d.ID == errcode.ReturnedID })
+	return x.isCanceled() || errors.Is(err, x.codes.Stopped) || errors.Is(err, x.codes.Revoked) ||
+		exc.IsType(err, exc.Disconnected) && !isOfBackend
 }
 
 // isCanceled reports whether the subscriber has ended the subscription, as opposed to the publisher's method, actor or vat.
@@ -179,7 +162,7 @@ func (x *topicSender[T]) endOfCall() error {
 	switch {
 	case x.ctx.Err() == nil:
 		return nil
-	case m != nil && context.Cause(m) != ErrReturned:
+	case m != nil && context.Cause(m) != engine.ErrReturned:
 		return context.Cause(m)
 	case x.hasReturned.Load(): // A deferred cancel says nothing about the subscriber.
 		return nil

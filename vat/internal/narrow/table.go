@@ -1,0 +1,85 @@
+package narrow
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// A Table holds the guards of one vat.
+type Table struct {
+	id     transport.VatID
+	core   *session.Core
+	local  *gocapnp.Adapter
+	closed context.Context // done when the vat closes
+	errs   *Errors
+
+	guards map[string]*Guard // by ID; belongs to the loop
+}
+
+// Init prepares t for use. It isn't a constructor, because core is created with [Table.Answer] as a hook.
+func (t *Table) Init(closed context.Context, id transport.VatID, core *session.Core, local *gocapnp.Adapter, errs *Errors) {
+	*t = Table{id: id, core: core, local: local, closed: closed, errs: errs, guards: map[string]*Guard{}}
+}
+
+// Active iterates over the guards that aren't revoked, in a turn.
+func (t *Table) Active(yield func(*Guard) bool) {
+	for _, g := range t.guards {
+		if !g.isRevoked && !yield(g) {
+			return
+		}
+	}
+}
+
+// Revoke revokes a narrowed reference, in a turn, and reports whether it was in force. It calls settled as
+// session.Membrane.WhenSettled does.
+func (t *Table) Revoke(id string, settled func(error)) (found bool) {
+	g := t.guards[id]
+	if g == nil {
+		settled(nil)
+		return false
+	}
+	found = !g.isRevoked
+	g.revoke(t.errs.revoked)
+	g.membrane.WhenSettled(settled)
+	return found
+}
+
+// AwaitSettled runs revoke in a turn, and waits until it has called settled, and the contexts of the revoked calls have ended.
+func (t *Table) AwaitSettled(ctx context.Context, revoke func(settled func(error))) error {
+	done := make(chan error, 1)
+	t.local.Loop.Run(func() { revoke(func(err error) { done <- err }) })
+	t.local.Loop.RunAfter(func() {}) // This vat's methods are canceled after that turn, and not in it.
+	if len(done) > 0 {               // even if ctx has ended
+		return unconfirmed(<-done)
+	}
+	select {
+	case err := <-done:
+		return unconfirmed(err)
+	case <-ctx.Done():
+		return unconfirmed(context.Cause(ctx))
+	case <-t.closed.Done():
+		return unconfirmed(rpc.ErrClosed)
+	}
+}
+
+func unconfirmed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("new calls are refused, but the object's host has not confirmed that earlier ones are canceled: %w", fault.ErrorOf(err))
+}
+
+// Close revokes all narrowed references with the vat.
+func (t *Table) Close() {
+	t.local.Loop.Run(func() {
+		for _, g := range t.guards {
+			g.revoke(rpc.ErrClosed)
+		}
+	})
+}

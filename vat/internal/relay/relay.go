@@ -1,0 +1,164 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// A Relay is the state of a vat.Relay. That type is defined as this one, so an exported field here would be public API.
+type Relay struct {
+	table    *Table
+	cfg      Config
+	membrane *session.Membrane             // for cfg.Context and cfg.Only, and nil without them; held while something refers to the relay
+	why      atomic.Pointer[error]         // see Explain
+	changed  atomic.Pointer[chan struct{}] // see AwaitHost; usually nil
+	current  atomic.Pointer[engine.Switch] // while calls go to the object unchecked, and otherwise nil; set in turns
+	onToken  func()                        // see stop.Relay; nil for most relays
+	onCall   func()                        // the same
+	actorFront
+
+	inUse  context.Context // see Unused. Unlike a channel, it takes little memory until somebody waits
+	endUse context.CancelFunc
+
+	// These belong to the loop:
+	object     *session.Object
+	to         graph.Destination // held; nil if there is no object, and no call waits
+	next       *gocapnp.Promise  // the promise that to refers to while calls wait for Connect; otherwise nil
+	group      *flow.Group       // see SetGroup; usually nil
+	bypass     graph.Destination // held; see stop.Relay; usually nil
+	isFiltered bool              // only callbacks take the bypass
+	promises   int               // that calls may still wait on
+	isReleased bool              // nothing refers to the relay any more
+	err        error             // of End; nil before
+	ended      chan struct{}     // closed by End; nil unless somebody has watched the relay before
+}
+
+// Config has the same fields as vat.RelayConfig, which documents them.
+type Config struct {
+	Name         string
+	HoldWhenLost bool
+	OnWait       func()
+	Distribute   func() capnp.Client
+	Answer       map[uint64]func() capnp.Client
+	Context      context.Context
+	Check        func() error
+	Only         []capnp.Method
+}
+
+// Client implements vat.Relay.Client.
+func (x *Relay) Client() (c capnp.Client) {
+	x.table.local.Loop.Run(func() {
+		if x.object.IsUsed() && !x.isReleased {
+			c = x.table.local.Client(x.object.Hold())
+		}
+	})
+	return c
+}
+
+// Connect implements vat.Relay.Connect.
+func (x *Relay) Connect(c capnp.Client) {
+	to := x.table.local.Find(c)
+	c.Release()
+	x.change(func() {
+		last, next := x.to, x.next
+		x.to, x.next = nil, nil
+		if next != nil { // Calls that wait come first: no other call is delivered before the end of the turn.
+			next.Resolve(to.Hold())
+		}
+		if x.err != nil || to == session.Null {
+			to.Release()
+		} else {
+			x.to = to
+			x.openSwitch()
+		}
+		if last != nil {
+			last.Release()
+		}
+	})
+}
+
+// Hold implements vat.Relay.Hold.
+func (x *Relay) Hold() (to capnp.Client) {
+	x.change(func() {
+		if x.next == nil && x.to != nil {
+			to, x.to = x.table.local.Client(x.to), nil
+		}
+	})
+	return to
+}
+
+// change runs f in a turn, after all earlier calls have been forwarded.
+func (x *Relay) change(f func()) {
+	x.current.Load().CloseAndWait()
+	x.table.local.Loop.RunAfter(func() {
+		x.closeSwitch()
+		f()
+	})
+	x.notify()
+}
+
+// notify wakes the callers of AwaitHost.
+func (x *Relay) notify() {
+	if changed := x.changed.Swap(nil); changed != nil {
+		close(*changed)
+	}
+}
+
+// Explain implements vat.Relay.Explain.
+func (x *Relay) Explain(why error) {
+	x.why.Store(&why)
+	x.notify()
+}
+
+// End implements vat.Relay.End.
+func (x *Relay) End(err error) {
+	err = fault.ErrorOf(err)
+	x.change(func() {
+		if x.err != nil {
+			return
+		}
+		to, next := x.to, x.next
+		x.to, x.next, x.err = nil, nil, err
+		delete(x.table.names, x)
+		if x.ended != nil {
+			close(x.ended)
+		}
+		if next != nil {
+			next.Resolve(&graph.Broken{Err: fault.ExceptionOf(err)})
+		}
+		if to != nil {
+			to.Release()
+		}
+		if bypass := x.bypass; bypass != nil {
+			x.bypass = nil
+			bypass.Release()
+		}
+	})
+}
+
+// AwaitCanceled implements vat.Relay.AwaitCanceled.
+func (x *Relay) AwaitCanceled(ctx context.Context) error {
+	if x.cfg.Context == nil || x.cfg.Context.Err() == nil {
+		return errors.New("vat: AwaitCanceled: RelayConfig.Context has not ended")
+	}
+	return x.table.guards.AwaitSettled(ctx, func(settled func(error)) {
+		x.membrane.Revoke(fault.ExceptionOf(context.Cause(x.cfg.Context)))
+		x.membrane.WhenSettled(settled)
+	})
+}
+
+// Unused implements vat.Relay.Unused.
+func (x *Relay) Unused() <-chan struct{} { return x.inUse.Done() }
+
+// IsUnused implements vat.Relay.IsUnused.
+func (x *Relay) IsUnused() bool { return x.inUse.Err() != nil }

@@ -1,0 +1,104 @@
+package relay
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/internal/narrow"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/shutdown"
+)
+
+// A Table holds the relays of one vat.
+type Table struct {
+	core   *session.Core
+	local  *gocapnp.Adapter
+	stop   *shutdown.Sequence
+	guards *narrow.Table
+	closed context.Context // done when the vat closes
+
+	// These belong to the loop:
+	relays map[*Relay]struct{} // in use
+	names  map[*Relay]string   // of the relays that EachNamed reports
+}
+
+// Init prepares t for use. It isn't a constructor, because core and stop are created with methods of t as hooks.
+func (t *Table) Init(closed context.Context, core *session.Core, local *gocapnp.Adapter, stop *shutdown.Sequence, guards *narrow.Table) {
+	*t = Table{
+		core: core, local: local, stop: stop, guards: guards, closed: closed,
+		relays: map[*Relay]struct{}{}, names: map[*Relay]string{},
+	}
+}
+
+// New adds a relay. The caller must release the client.
+func (t *Table) New(cfg Config) (capnp.Client, *Relay) {
+	x := &Relay{table: t, cfg: cfg}
+	x.inUse, x.endUse = context.WithCancel(context.Background())
+	if cfg.Context != nil || len(cfg.Only) > 0 {
+		x.membrane = x.newMembrane()
+	}
+	var c capnp.Client
+	t.local.Loop.Run(func() {
+		x.object = t.core.NewObject((*relayHost)(x))
+		c = t.local.Client(x.object)
+		t.relays[x] = struct{}{}
+		if cfg.Name != "" {
+			t.names[x] = cfg.Name
+		}
+	})
+	if t.closed.Err() != nil { // Close may have run before x was added.
+		x.End(rpc.ErrClosed)
+	}
+	return c, x
+}
+
+// Close ends all relays with the vat.
+func (t *Table) Close() {
+	var all []*Relay
+	t.local.Loop.Run(func() { all = slices.Collect(maps.Keys(t.relays)) })
+	for _, x := range all {
+		x.End(rpc.ErrClosed)
+	}
+}
+
+// EachNamed calls f for each relay with a name, with the number of its waiting calls and their reason. It runs in a turn.
+func (t *Table) EachNamed(f func(name string, calls int, why error)) {
+	for x, name := range t.names {
+		calls := 0
+		if x.next != nil {
+			calls = x.next.Waiting()
+		}
+		f(name, calls, (*relayHost)(x).Waits())
+	}
+}
+
+// Of returns the relay whose object is o, or nil if o is another kind of object.
+func Of(o *session.Object) *Relay {
+	h, _ := o.Host.(*relayHost)
+	return (*Relay)(h)
+}
+
+// Behind follows relays from o, which may be nil, to a grant's relay or to the last object in this vat. It runs in a turn.
+func Behind(o *session.Object) (*session.Object, *capability.Grant) {
+	for i := 0; o != nil && i < session.MaxRelays; i++ {
+		relay, isRelay := o.Host.(*relayHost)
+		if !isRelay || relay.to == nil {
+			break
+		}
+		if grant, isGrant := relay.cfg.Context.(*capability.Grant); isGrant {
+			return o, grant
+		}
+		next, isLocal := session.Behind(relay.to, nil).(*session.Object)
+		if !isLocal {
+			break
+		}
+		o = next
+	}
+	return o, nil
+}
