@@ -2,6 +2,7 @@ package repo
 
 import (
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
@@ -51,6 +52,26 @@ func TestRoot(t *testing.T) {
 	}
 	for name, want := range map[string]int{"x0_test.go": 0, "example_x_test.go": 0, "scenario_test.go": 1} {
 		if got := checkRoot([]source{tooMany[0], parse(t, name, []byte("package vatwork"))}); len(got) != want {
+			t.Errorf("%s: found %q, want %d", name, got, want)
+		}
+	}
+}
+
+// TestVatEntries keeps the directory vat small.
+func TestVatEntries(t *testing.T) {
+	names, err := fs.Glob(os.DirFS(filepath.Join(repository(t), "vat")), "[^.]*")
+	if err != nil || len(names) == 0 {
+		t.Fatalf("found %q, %v", names, err)
+	}
+	for _, wrong := range checkVatEntries(names) {
+		t.Error(wrong)
+	}
+	tooMany := slices.Repeat([]string{"x.go"}, maxVatEntries+1)
+	if len(checkVatEntries(tooMany)) != 1 || len(checkVatEntries(tooMany[1:])) != 0 {
+		t.Errorf("the rule does not notice %d entries, or refuses %d", maxVatEntries+1, maxVatEntries)
+	}
+	for name, want := range map[string]int{"x_test.go": 0, "example_y_test.go": 0, "scenario_test.go": 1} {
+		if got := checkVatEntries([]string{"x.go", name}); len(got) != want {
 			t.Errorf("%s: found %q, want %d", name, got, want)
 		}
 	}
