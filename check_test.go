@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 )
 
 // TestCheckFindsErrorsOfStart makes mistakes that Start reports: Check has to return the same errors.
@@ -37,7 +38,7 @@ func TestCheckFindsErrorsOfStart(t *testing.T) {
 		"gossip at the address of another":  func(_ *testing.T, c *Config) { c.Gossip, c.Open = "192.0.2.1:7946", true },
 		"a socket in a folder that is gone": func(_ *testing.T, c *Config) { c.Listen = "unix:" + filepath.Join(c.Data, "x", "y") },
 		"a malformed gossip key of this user": func(t *testing.T, _ *Config) {
-			home := folderFor(t)
+			home := fixture.DataDir(t)
 			t.Setenv("HOME", home)
 			t.Setenv("XDG_CONFIG_HOME", home)
 			path, err := cluster.UserKeyFile()
@@ -88,7 +89,7 @@ func TestCheckWarnsOfLoopback(t *testing.T) {
 
 // TestCheckCreatesNothing checks the settings of a node that never ran, and those of one that runs.
 func TestCheckCreatesNothing(t *testing.T) {
-	home := folderFor(t)
+	home := fixture.DataDir(t)
 	if err := os.Mkdir(home, 0o700); err != nil {
 		t.Fatal(err)
 	}

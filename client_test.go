@@ -17,6 +17,8 @@ import (
 
 	apigreeting "github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
+	"github.com/vatwork/vatwork/internal/testutil/nodefixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -100,7 +102,7 @@ func TestDialRetiringNode(t *testing.T) {
 	open := func(c *Config) { c.Open, c.Grace = true, time.Hour }
 	a, _ := start(t, configure(t, "a", open))
 	b, _ := start(t, configure(t, "b", open, joining(a)))
-	busy, service := slow{make(chan struct{}), make(chan struct{})}, newCounted()
+	busy, service := nodefixture.NewSlow(), newCounted()
 	publish := func(n *Node, name string, s greeting.Greeter_Server) error {
 		return n.Publish(t.Context(), name, greeting.Greeter_ServerToClient(s))
 	}
@@ -115,7 +117,7 @@ func TestDialRetiringNode(t *testing.T) {
 	defer running.Release()
 	done := make(chan error, 1)
 	go func() { done <- greet(t.Context(), running, "busy") }()
-	<-busy.entered
+	<-busy.Entered
 	closed := make(chan error, 1)
 	go func() { closed <- a.Close() }()
 	for err := errors.New("not published yet"); err != nil; { // until b has learned that a has left
@@ -133,7 +135,7 @@ func TestDialRetiringNode(t *testing.T) {
 	if err := greet(t.Context(), store, "next"); err != nil {
 		t.Errorf("a call of what has moved to b, while a waits = %v", err)
 	}
-	close(busy.goOn)
+	close(busy.GoOn)
 	if err := errors.Join(<-done, <-closed, c.Close()); err != nil {
 		t.Error(err)
 	}
@@ -181,9 +183,9 @@ func TestDialErrors(t *testing.T) {
 // TestDialSharedKey warns a program whose key another one uses at the same time.
 func TestDialSharedKey(t *testing.T) {
 	n, _ := start(t, configure(t, "n", beOpen))
-	key := filepath.Join(folderFor(t), "key.pem")
+	key := filepath.Join(fixture.DataDir(t), "key.pem")
 	dial := func() (c *Client, isWarned bool) {
-		log := &journal{}
+		log := &fixture.Log{}
 		c, err := Dial(t.Context(), ClientConfig{Nodes: []string{addressOf(n)}, Key: key, Logger: slog.New(slog.NewTextHandler(log, nil))})
 		if err != nil {
 			t.Fatal(err)

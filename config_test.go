@@ -14,6 +14,7 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -123,9 +124,9 @@ func TestLimits(t *testing.T) {
 // TestCertificateRenewed replaces a certificate, and its key a moment later. Meanwhile, visitors
 // get the old certificate.
 func TestCertificateRenewed(t *testing.T) {
-	cert, key := newCertificate(t, "server")
-	newCert, newKey := newCertificate(t, "renewed")
-	log := &journal{}
+	cert, key := fixture.Certificate(t, "server")
+	newCert, newKey := fixture.Certificate(t, "renewed")
+	log := &fixture.Log{}
 	cfg, err := (&Config{HTTPCert: cert, HTTPKey: key, Logger: slog.New(slog.NewTextHandler(log, nil))}).pageAccess().LoadTLS()
 	if err != nil {
 		t.Fatal(err)
@@ -155,7 +156,7 @@ func TestCertificateRenewed(t *testing.T) {
 // Windows editors and shells save text in their own formats. The node reads these formats in all
 // files that settings name.
 func TestFilesOfWindows(t *testing.T) {
-	cert, key := newCertificate(t, "page")
+	cert, key := fixture.Certificate(t, "page")
 	const guest = transport.VatID("ed25519:3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b3b")
 	for name, save := range map[string]func(text string) []byte{
 		"byte order mark": func(text string) []byte { return []byte("\ufeff" + text) },

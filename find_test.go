@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/nodefixture"
 )
 
 // counted is a greeter that counts who was greeted.
@@ -30,12 +31,7 @@ func (c counted) Greet(_ context.Context, call greeting.Greeter_greet) error {
 	return nil
 }
 
-func greet(ctx context.Context, g greeting.Greeter, name string) error {
-	answer, release := g.Greet(ctx, func(p greeting.Greeter_greet_Params) error { return p.SetName(name) })
-	defer release()
-	_, err := answer.Struct()
-	return err
-}
+var greet = nodefixture.Greet
 
 // TestRollingRestart restarts a service under load, with real connections and gossip. Each call runs
 // once.

@@ -1,74 +1,35 @@
 package vatwork
 
 import (
-	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"io"
 	"log/slog"
-	"math/big"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
-	"go.uber.org/goleak"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/internal/sim"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/nodefixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
-func TestMain(m *testing.M) {
-	// Nodes without Config.GossipKey keep one there, and find each other.
-	folder, err := os.MkdirTemp("", "config")
-	if err != nil {
-		panic(err)
-	}
-	os.Setenv("XDG_CONFIG_HOME", folder)
-	// The gossip ends without waiting for its last probe.
-	ignoreProbes := goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")
-	goleak.VerifyTestMain(m, ignoreProbes, goleak.Cleanup(func(code int) {
-		os.RemoveAll(folder)
-		os.Exit(code)
-	}))
-}
-
-// A journal is a log that a test can read while the node runs.
-type journal struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (j *journal) Write(p []byte) (int, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.text.Write(p)
-}
-
-func (j *journal) String() string {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.text.String()
-}
+func TestMain(m *testing.M) { fixture.NodeMain(m) }
 
 // simulate runs f in virtual time, with simulated sockets and without syncing files.
 func simulate(t *testing.T, f func(*testing.T)) {
@@ -79,7 +40,7 @@ func simulate(t *testing.T, f func(*testing.T)) {
 // configure returns the configuration of a node, with all changes applied.
 func configure(t *testing.T, name string, change ...func(*Config)) Config {
 	t.Helper()
-	cfg := Config{Name: name, Data: folderFor(t)}
+	cfg := Config{Name: name, Data: fixture.DataDir(t)}
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -95,21 +56,10 @@ func allowing(list string) func(*Config) { return func(c *Config) { c.Allow = li
 
 func beOpen(c *Config) { c.Open = true }
 
-// folderFor returns a path for a data folder. It is short enough for a socket.
-func folderFor(t *testing.T) string {
-	t.Helper()
-	folder, err := os.MkdirTemp("", "vn")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(folder) })
-	return filepath.Join(folder, "d")
-}
-
 // start starts a node, and ends it with the test.
-func start(t *testing.T, cfg Config) (*Node, *journal) {
+func start(t *testing.T, cfg Config) (*Node, *fixture.Log) {
 	t.Helper()
-	log := &journal{}
+	log := &fixture.Log{}
 	cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
 	n, err := Start(t.Context(), cfg)
 	if err != nil {
@@ -165,12 +115,7 @@ func TestStartErrors(t *testing.T) {
 	}
 }
 
-func writeFile(t *testing.T, path, text string) {
-	t.Helper()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-}
+var writeFile = fixture.WriteFile
 
 // A node starts alone if no address of Config.Join answers, and logs that.
 func TestStartWithoutSeed(t *testing.T) {
@@ -265,23 +210,6 @@ func (g greeter) Greet(_ context.Context, call greeting.Greeter_greet) error {
 	return results.SetGreeting("This is " + g.node + ".")
 }
 
-// slow is a greeter that answers when goOn is closed.
-type slow struct{ entered, goOn chan struct{} }
-
-func (s slow) Greet(ctx context.Context, call greeting.Greeter_greet) error {
-	close(s.entered)
-	select {
-	case <-s.goOn:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	res, err := call.AllocResults()
-	if err != nil {
-		return err
-	}
-	return res.SetGreeting("done")
-}
-
 // wantState waits until n sees the name in the state want.
 func (n *Node) wantState(t *testing.T, name string, want names.State) {
 	t.Helper()
@@ -338,14 +266,14 @@ func TestOpen(t *testing.T) {
 		defer d.Release()
 		return membership.Identify(t.Context(), d)
 	}
-	v := newClient(t, newKey(t))
+	v := nodefixture.NewClient(t, newKey(t))
 	if err := call(v); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Member().Expel(v.ID(), "floods us"); err != nil {
 		t.Fatal(err)
 	}
-	if err := call(newClient(t, newKey(t))); err != nil {
+	if err := call(nodefixture.NewClient(t, newKey(t))); err != nil {
 		t.Errorf("a call of another vat = %v", err)
 	}
 	eventuallyRefused(t, func() error { return call(v) })
@@ -367,7 +295,7 @@ func eventuallyRefused(t *testing.T, call func() error) {
 
 // Nodes on one machine need no port.
 func TestUnixSocket(t *testing.T) {
-	a, _ := start(t, configure(t, "a", func(c *Config) { c.Listen = "unix:" + filepath.Dir(folderFor(t)) + "/a.sock" }))
+	a, _ := start(t, configure(t, "a", func(c *Config) { c.Listen = "unix:" + filepath.Dir(fixture.DataDir(t)) + "/a.sock" }))
 	b, _ := start(t, configure(t, "b", joining(a)))
 	d := names.Directory(b.vat.Bootstrap(t.Context(), a.key.ID()))
 	defer d.Release()
@@ -455,69 +383,4 @@ func TestNeighboursFindEachOther(t *testing.T) {
 	}
 }
 
-// newCertificate writes a self-signed certificate and its key to files.
-func newCertificate(t *testing.T, name string) (certFile, keyFile string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true, Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-	}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	secret, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	certFile, keyFile = filepath.Join(t.TempDir(), name+".crt"), filepath.Join(t.TempDir(), name+".key")
-	writeFile(t, certFile, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})))
-	writeFile(t, keyFile, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})))
-	return certFile, keyFile
-}
-
-// mustGet returns x, or ends the test binary if err is set.
-func mustGet[T any](x T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return x
-}
-
-// until polls until isDone returns true. The timeout of the test binary bounds the wait.
-func until(t *testing.T, isDone func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !isDone(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the condition is still false after a minute")
-		}
-	}
-}
-
-// newClient returns a vat outside the cluster.
-func newClient(t *testing.T, key *transport.Identity) *vat.Vat {
-	t.Helper()
-	network, err := transport.ListenTLS("", key, transport.Config{Name: "client"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	v, err := vat.New(vat.Config{Network: network})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { v.Close() })
-	return v
-}
-
-func newKey(t *testing.T) *transport.Identity {
-	t.Helper()
-	key, err := transport.NewIdentity()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return key
-}
+var newKey = nodefixture.NewKey

@@ -13,6 +13,8 @@ import (
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/node/membership"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
+	"github.com/vatwork/vatwork/internal/testutil/nodefixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/names"
 )
@@ -20,7 +22,7 @@ import (
 func TestCloseFinishesCalls(t *testing.T) {
 	host, _ := start(t, configure(t, "host", func(c *Config) { c.Grace = time.Minute }))
 	caller, _ := start(t, configure(t, "caller", joining(host)))
-	s := slow{make(chan struct{}), make(chan struct{})}
+	s := nodefixture.NewSlow()
 	if err := host.registry.Publish(t.Context(), "slow", capnp.Client(greeting.Greeter_ServerToClient(s))); err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +34,7 @@ func TestCloseFinishesCalls(t *testing.T) {
 	defer c.Release()
 	answer, release := greeting.Greeter(c).Greet(t.Context(), nil)
 	defer release()
-	<-s.entered
+	<-s.Entered
 	stopped := make(chan error, 1)
 	go func() { stopped <- host.Close() }()
 	for err := error(nil); err == nil || !strings.Contains(err.Error(), "shutting down"); {
@@ -40,7 +42,7 @@ func TestCloseFinishesCalls(t *testing.T) {
 		err = membership.Identify(t.Context(), d)
 		d.Release()
 	}
-	close(s.goOn)
+	close(s.GoOn)
 	res, err := answer.Struct()
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +64,7 @@ func TestCloseFinishesCalls(t *testing.T) {
 // logs must have none.
 func TestOrdinaryLifeWarnsOfNothing(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		var logs []*journal
+		var logs []*fixture.Log
 		begin := func(cfg Config) *Node {
 			t.Helper()
 			n, log := start(t, cfg)
@@ -150,7 +152,7 @@ func TestLostVolume(t *testing.T) {
 			t.Errorf("Greet() = %v", err)
 		}
 		release()
-		service.Gossip, service.Data = host.Member().GossipAddr(), folderFor(t)
+		service.Gossip, service.Data = host.Member().GossipAddr(), fixture.DataDir(t)
 		_, port, _ := net.SplitHostPort(strings.TrimPrefix(host.network.Addrs()[0], "tcp!"))
 		service.Listen = net.JoinHostPort("127.0.0.1", port)
 		if err := host.tearDown(); err != nil {

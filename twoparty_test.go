@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -148,14 +149,14 @@ func TestCommandsWhenAllPlacesAreTaken(t *testing.T) {
 // TestCommandsAreNotEvicted connects an outsider while all places are taken, and a command has yet to send its first message.
 func TestCommandsAreNotEvicted(t *testing.T) {
 	n, _ := start(t, configure(t, "alice", func(c *Config) { c.Limits = vat.Limits{TwoParty: 1} }))
-	command := mustGet(net.Dial("unix", n.control.Addr().String()))
+	command := fixture.Must(net.Dial("unix", n.control.Addr().String()))
 	defer command.Close()
-	until(t, func() bool { return strings.Contains(n.Vat().Tree().String(), "session/two-party") })
+	fixture.Until(t, func() bool { return strings.Contains(n.Vat().Tree().String(), "session/two-party") })
 	v, c := twoPartyClient(t, func(l net.Listener) error { return ServeTwoParty(n, l, greeterSaying("hello")) })
 	if _, err := vat.FromClient[greeting.Greeter](v, c.AddRef()).Greet(t.Context(), ""); !strings.Contains(fmt.Sprint(err), "TwoParty") {
 		t.Errorf("the outsider got %v, want a refusal that names the limit", err)
 	}
-	commands := mustGet(v.AttachTwoParty(command))
+	commands := fixture.Must(v.AttachTwoParty(command))
 	defer commands.Release()
 	if err := expelBy(t.Context(), v, commands); err != nil {
 		t.Errorf("the command has lost its place: %v", err)
@@ -168,7 +169,7 @@ func TestConfigTwoParty(t *testing.T) {
 	n, _ := start(t, cfg)
 	address := n.twoParty[0].Addr().String()
 	v := outsideVat(t, capnp.Client{})
-	g := vat.FromClient[greeting.Greeter](v, mustGet(v.DialTwoParty(t.Context(), "tcp", address)))
+	g := vat.FromClient[greeting.Greeter](v, fixture.Must(v.DialTwoParty(t.Context(), "tcp", address)))
 	if err := Publish(t.Context(), n, "greeter", greeterSaying("hello")); err != nil {
 		t.Fatal(err)
 	}
@@ -202,5 +203,5 @@ func TestConfigTwoParty(t *testing.T) {
 			t.Errorf("got %v, want an error about Config.Listen", err)
 		}
 	}
-	mustGet(net.Listen("tcp", address)).Close()
+	fixture.Must(net.Listen("tcp", address)).Close()
 }

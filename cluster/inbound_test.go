@@ -1,16 +1,16 @@
 package cluster
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"log/slog"
 	"net"
 	"os"
 	"strings"
-	"sync"
 	"testing"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 )
 
 // flood is a connection whose other side never stops sending.
@@ -41,29 +41,11 @@ func TestInboundStreamsBounded(t *testing.T) {
 	}
 }
 
-// A lockedLog can be read while others write to it.
-type lockedLog struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *lockedLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *lockedLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
 // Members open streams and give them up when they stop, and so do load balancers: nobody has to read about that. A stream of another
 // program is worth a warning.
 func TestEmptyStreamIsNotLogged(t *testing.T) {
 	t.Parallel()
-	var log lockedLog
+	var log fixture.Log
 	cfg := configOf("alice")
 	cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	alice := start(t, cfg)

@@ -3,13 +3,13 @@ package saved
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"go.uber.org/goleak"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/sim"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
@@ -29,13 +29,7 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// wantError checks that a call fails for the given reason.
-func wantError(t *testing.T, err error, want string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("got the error %v, want one with %q", err, want)
-	}
-}
+var wantError = fixture.WantError
 
 // simulate runs f in virtual time, with simulated sockets and without syncing files.
 func simulate(t *testing.T, f func(*testing.T)) {

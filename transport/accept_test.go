@@ -18,6 +18,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
@@ -233,7 +234,7 @@ func TestBadHelloIsTold(t *testing.T) {
 
 // TestEndlessCertificate sends a certificate that crypto/tls alone would keep in memory.
 func TestEndlessCertificate(t *testing.T) {
-	var log logged
+	var log fixture.Log
 	bob := listenTLS(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	cert := newIdentityT(t).cert
 	cert.Certificate = append(slices.Clone(cert.Certificate), make([]byte, 2*maxHandshakeBytes))

@@ -1,45 +1,26 @@
 package transport
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 
 	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 )
 
 var errStranger = errors.New("no member; ask to be let in")
 
-// logged is a log that can be written and read at the same time.
-type logged struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *logged) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *logged) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
 // A refused peer reads an Abort with the reason, and then the end of the connection, even if it has
 // sent something meanwhile.
 func TestRefusedPeerIsTold(t *testing.T) {
-	log := &logged{}
+	log := &fixture.Log{}
 	alice := listenTLS(t, Config{})
 	bob := listenTLS(t, Config{
 		Logger: slog.New(slog.NewTextHandler(log, nil)),

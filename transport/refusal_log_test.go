@@ -6,12 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 )
 
 // TestRefusalLog logs two messages more often than it may, for more than a minute.
 func TestRefusalLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var log logged
+		var log fixture.Log
 		l := refusalLog{logger: slog.New(slog.NewTextHandler(&log, nil))}
 		for range refusalLines + 5 {
 			l.log(slog.LevelInfo, "refused")

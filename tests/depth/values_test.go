@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -39,11 +40,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func check(err error) {
-	if err != nil {
-		panic(err)
-	}
-}
+var check = fixture.PanicIf
 
 // plans returns a plan for each depth: of a random shape, or in a long test of every shape.
 func plans(random *rand.Rand, depths ...int) (all []Plan) {

@@ -1,56 +1,23 @@
 package node
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"io"
-	"math/big"
-	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 )
-
-// newCertificate writes a self-signed certificate and its key to files.
-func newCertificate(t *testing.T, name string) (certFile, keyFile string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true, Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-	}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	secret, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	certFile, keyFile = filepath.Join(t.TempDir(), name+".crt"), filepath.Join(t.TempDir(), name+".key")
-	writeFile(t, certFile, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})))
-	writeFile(t, keyFile, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})))
-	return certFile, keyFile
-}
 
 // TestPageCertificates admits only visitors whose certificate Config.HTTPClientCA has signed.
 func TestPageCertificates(t *testing.T) {
-	serverCert, serverKey := newCertificate(t, "server")
-	visitorCert, visitorKey := newCertificate(t, "visitor")
+	serverCert, serverKey := fixture.Certificate(t, "server")
+	visitorCert, visitorKey := fixture.Certificate(t, "visitor")
 	n, log := start(t, configure(t, "alice", withPage, func(c *vatwork.Config) {
 		c.HTTPCert, c.HTTPKey, c.HTTPClientCA = serverCert, serverKey, visitorCert
 	}))
@@ -64,7 +31,7 @@ func TestPageCertificates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unknown, err := tls.LoadX509KeyPair(newCertificate(t, "unknown"))
+	unknown, err := tls.LoadX509KeyPair(fixture.Certificate(t, "unknown"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +67,7 @@ func TestPageCertificates(t *testing.T) {
 }
 
 func TestWrongCertificates(t *testing.T) {
-	cert, key := newCertificate(t, "server")
+	cert, key := fixture.Certificate(t, "server")
 	for _, tt := range []struct {
 		name string
 		set  func(*vatwork.Config)
@@ -108,7 +75,7 @@ func TestWrongCertificates(t *testing.T) {
 	}{
 		{"no key", func(c *vatwork.Config) { c.HTTPCert = cert }, "Config.HTTPKey"},
 		{"only visitors", func(c *vatwork.Config) { c.HTTPClientCA = cert }, "needs both"},
-		{"a key of another certificate", func(c *vatwork.Config) { c.HTTPCert, _ = newCertificate(t, "other"); c.HTTPKey = key }, "does not match"},
+		{"a key of another certificate", func(c *vatwork.Config) { c.HTTPCert, _ = fixture.Certificate(t, "other"); c.HTTPKey = key }, "does not match"},
 		{"no certificates of visitors", func(c *vatwork.Config) { c.HTTPCert, c.HTTPKey, c.HTTPClientCA = cert, key, key }, "no certificate"},
 		{"no such token", func(c *vatwork.Config) { c.HTTPToken = "no/such/file" }, "Config.HTTPToken"},
 	} {

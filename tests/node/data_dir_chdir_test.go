@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -22,7 +23,7 @@ func TestChangeFolderAfterStart(t *testing.T) {
 		{"too long for a socket", strings.Repeat("long/", 25), ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			home := filepath.Join(folderFor(t), tt.folder)
+			home := filepath.Join(fixture.DataDir(t), tt.folder)
 			if err := os.MkdirAll(home, 0o700); err != nil {
 				t.Fatal(err)
 			}
@@ -33,7 +34,7 @@ func TestChangeFolderAfterStart(t *testing.T) {
 			}
 			writeFile(t, "gossip.key", "MDEyMzQ1Njc4OWFiY2RlZg==\n")
 			writeFile(t, "allow", string(guest.ID())+"\n")
-			cert, key := newCertificate(t, "page")
+			cert, key := fixture.Certificate(t, "page")
 			ca, err := os.ReadFile(cert)
 			if err != nil {
 				t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
@@ -15,7 +14,9 @@ import (
 	"github.com/vatwork/vatwork"
 	api "github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/nodefixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -28,16 +29,6 @@ func mustGet[T any](x T, err error) T {
 		panic(err)
 	}
 	return x
-}
-
-// until polls until isDone returns true. The timeout of the test binary bounds the wait.
-func until(t *testing.T, isDone func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !isDone(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the condition is still false after a minute")
-		}
-	}
 }
 
 // startLobby starts a game node with a greeter, and a lobby that hands the greeter to any program as "seat".
@@ -171,7 +162,7 @@ func TestIntroducedGuest(t *testing.T) {
 		break
 	}
 
-	until(t, func() bool { return game.Vat().Tables().Provisions == 0 })
+	fixture.Until(t, func() bool { return game.Vat().Tables().Provisions == 0 })
 	wantRefusal("its own introduction again", p.send(t, p.replayed()), "withdrawn")
 	wantRefusal("the introduction of another player", other.send(t, p.replayed()), "withdrawn")
 	m, seg := capnp.NewSingleSegmentMessage(nil)
@@ -266,7 +257,7 @@ func TestCallbackGoesDirect(t *testing.T) {
 		}
 	}
 	update(1)
-	until(t, func() bool { return vat.HostOf(game.Vat(), callback) == c.Vat().ID() })
+	fixture.Until(t, func() bool { return vat.HostOf(game.Vat(), callback) == c.Vat().ID() })
 	if err := lobby.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -279,18 +270,18 @@ func TestCallbackGoesDirect(t *testing.T) {
 // TestRemovedIsNoGuest removes a client from one node's allowlist after the other. The second node must not get it back into
 // the first one, where it would keep its references.
 func TestRemovedIsNoGuest(t *testing.T) {
-	key, list := newKey(t), filepath.Join(t.TempDir(), "allow")
+	key, list := nodefixture.NewKey(t), filepath.Join(t.TempDir(), "allow")
 	writeFile(t, list, string(key.ID())+"\n")
 	lobby, _ := start(t, configure(t, "lobby", allowing(list)))
 	game, _ := start(t, configure(t, "game", allowing(list), joining(lobby)))
 	if err := vatwork.Publish(t.Context(), game, "greeter", api.NewGreeter(named("game"))); err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, list, string(newKey(t).ID())+"\n")
+	writeFile(t, list, string(nodefixture.NewKey(t).ID())+"\n")
 	if err := game.Reload(); err != nil {
 		t.Fatal(err)
 	}
-	directory := names.Directory(newClient(t, key).Bootstrap(t.Context(), lobby.Vat().ID(), lobby.Vat().Addrs()...))
+	directory := names.Directory(nodefixture.NewClient(t, key).Bootstrap(t.Context(), lobby.Vat().ID(), lobby.Vat().Addrs()...))
 	defer directory.Release()
 	greeter := mustGet(names.Lookup[api.Greeter](t.Context(), directory, "greeter"))
 	mustGet(greeter.Greet(t.Context(), ""))

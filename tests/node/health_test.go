@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/nodefixture"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )
@@ -45,7 +46,7 @@ func TestHealthPages(t *testing.T) {
 	if urls := webURLs(n); len(urls) != 1 {
 		t.Fatalf("the node has web servers at %q, want one for both settings", urls)
 	}
-	busy := slow{make(chan struct{}), make(chan struct{})}
+	busy := nodefixture.NewSlow()
 	if err := n.Publish(t.Context(), "a/busy greeter", greeting.Greeter_ServerToClient(busy)); err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +54,7 @@ func TestHealthPages(t *testing.T) {
 	defer g.Release()
 	answer, release := g.Greet(t.Context(), nil)
 	defer release()
-	<-busy.entered
+	<-busy.Entered
 
 	want := func(path string, status int, says string) {
 		t.Helper()
@@ -78,7 +79,7 @@ func TestHealthPages(t *testing.T) {
 	want("/readyz", 503, "the node is stopping")
 	want("/readyz/a/busy%20greeter", 503, "the node is stopping")
 	want("/livez", 200, "ok")
-	close(busy.goOn)
+	close(busy.GoOn)
 	if _, err := answer.Struct(); err != nil {
 		t.Error(err)
 	}
@@ -170,7 +171,7 @@ func TestHealthWithoutMetrics(t *testing.T) {
 func TestHealthOfNames(t *testing.T) {
 	host, _ := start(t, configure(t, "host"))
 	n, _ := start(t, configure(t, "n"))
-	if err := host.Publish(t.Context(), "greeter", greeting.Greeter_ServerToClient(slow{})); err != nil {
+	if err := host.Publish(t.Context(), "greeter", greeting.Greeter_ServerToClient(nodefixture.Slow{})); err != nil {
 		t.Fatal(err)
 	}
 	wantState(t, n, "greeter", names.Live) // host may not have seen n when it published

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/node/membership"
+	"github.com/vatwork/vatwork/internal/testutil/nodefixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -29,21 +30,6 @@ func TestReloadLogsKeys(t *testing.T) {
 	}
 }
 
-// newClient returns a vat outside the cluster.
-func newClient(t *testing.T, key *transport.Identity) *vat.Vat {
-	t.Helper()
-	network, err := transport.ListenTLS("", key, transport.Config{Name: "client"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	v, err := vat.New(vat.Config{Network: network})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { v.Close() })
-	return v
-}
-
 // wantSessionEnd waits until d breaks, and expects a reason.
 func wantSessionEnd(t *testing.T, v *vat.Vat, d names.Directory, reason string) {
 	t.Helper()
@@ -53,12 +39,12 @@ func wantSessionEnd(t *testing.T, v *vat.Vat, d names.Directory, reason string) 
 }
 
 func TestReloadEndsSessions(t *testing.T) {
-	stays, goes := newKey(t), newKey(t)
+	stays, goes := nodefixture.NewKey(t), nodefixture.NewKey(t)
 	list := filepath.Join(t.TempDir(), "allow")
 	writeFile(t, list, string(stays.ID())+"\n"+string(goes.ID())+"\n")
 	n, _ := start(t, configure(t, "n", allowing(list)))
 	connect := func(key *transport.Identity) (*vat.Vat, names.Directory) {
-		v := newClient(t, key)
+		v := nodefixture.NewClient(t, key)
 		d := names.Directory(v.Bootstrap(t.Context(), n.Vat().ID(), n.Vat().Addrs()...))
 		t.Cleanup(d.Release)
 		if err := membership.Identify(t.Context(), d); err != nil {
@@ -78,18 +64,9 @@ func TestReloadEndsSessions(t *testing.T) {
 	}
 }
 
-func newKey(t *testing.T) *transport.Identity {
-	t.Helper()
-	key, err := transport.NewIdentity()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return key
-}
-
 // An expulsion survives a restart of the whole cluster.
 func TestExpelOutlastsCluster(t *testing.T) {
-	cfg, bob := configure(t, "alice"), newKey(t).ID()
+	cfg, bob := configure(t, "alice"), nodefixture.NewKey(t).ID()
 	for _, first := range []bool{true, false} {
 		n, _ := start(t, cfg)
 		if first {
@@ -123,7 +100,7 @@ func TestExpelCommandSaves(t *testing.T) {
 	defer c.Close()
 	var last []byte
 	for range 5 {
-		if _, err := c.Control.Expel(t.Context(), string(newKey(t).ID()), ""); err != nil {
+		if _, err := c.Control.Expel(t.Context(), string(nodefixture.NewKey(t).ID()), ""); err != nil {
 			t.Fatal(err)
 		}
 		saved, err := os.ReadFile(filepath.Join(n.Data(), "expulsions"))

@@ -9,6 +9,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -41,7 +42,7 @@ func TestClientsLeaveRoomForMembers(t *testing.T) {
 		t.Errorf("the member gets %q, %v", got, err)
 	}
 	clients[0].Close()
-	until(t, dial)
+	fixture.Until(t, dial)
 }
 
 // TestGuestJoins lets a guest join the cluster while it is connected. Its place becomes free, and its references keep working.
@@ -54,7 +55,7 @@ func TestGuestJoins(t *testing.T) {
 	defer c.Close()
 	seat := mustGet(vatwork.Lookup[greeting.Greeter](t.Context(), c, "seat"))
 	mustGet(seat.Greet(t.Context(), ""))
-	until(t, func() bool { return vat.HostOf(c.Vat(), seat) == game.Vat().ID() })
+	fixture.Until(t, func() bool { return vat.HostOf(c.Vat(), seat) == game.Vat().ID() })
 	hasPlace := func() bool {
 		p := newPlayer(t, lobby, "")
 		defer p.Close()
@@ -72,6 +73,6 @@ func TestGuestJoins(t *testing.T) {
 		Join: []string{game.Member().GossipAddr()}, Keys: mustGet(cluster.UserKeys()), Logger: game.Logger(),
 	}))
 	defer member.Close()
-	until(t, hasPlace)
+	fixture.Until(t, hasPlace)
 	mustGet(seat.Greet(t.Context(), ""))
 }

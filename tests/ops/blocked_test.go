@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/nodetest"
 )
 
@@ -18,7 +19,7 @@ func TestBlockedMethodIsNamed(t *testing.T) {
 		for _, where := range []string{"local", "remote"} {
 			t.Run(receiver+" "+where, func(t *testing.T) {
 				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-					var log journal
+					var log fixture.Log
 					host := sim.Start("host", func(c *vatwork.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 					caller := host
 					if where == "remote" {

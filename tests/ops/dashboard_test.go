@@ -26,6 +26,7 @@ import (
 	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/internal/sim/memdb"
 	"github.com/vatwork/vatwork/internal/testutil/browser"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/userapi"
 	"github.com/vatwork/vatwork/nodetest"
@@ -250,7 +251,7 @@ func TestDashboardShowsKeysAsText(t *testing.T) {
 	longtests.Slow(t)
 	w := browser.Open(t)
 	defer w.Close()
-	nodes, db, log := nodetest.New(t), memdb.New(1), new(journal)
+	nodes, db, log := nodetest.New(t), memdb.New(1), new(fixture.Log)
 	var front *vatwork.Node
 	for _, name := range []string{"one", "two"} {
 		front = nodes.Start(name, func(c *vatwork.Config) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
@@ -26,7 +27,7 @@ func TestIdleReferenceWithoutHost(t *testing.T) {
 	for _, receiver := range []string{"plain", "durable"} {
 		t.Run(receiver, func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-				var log journal
+				var log fixture.Log
 				front := sim.Start("front", withMetrics, func(c *vatwork.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 				x := saved.At[greeting.Greeter](front, receiver, "key")
 				if receiver == "plain" {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/nodetest"
 )
 
@@ -16,7 +17,7 @@ func panicLog(t *testing.T, p program, texts []string, checkLog func(t *testing.
 	for _, receiver := range []string{"plain", "durable"} { // An actor would stop after a few panics.
 		t.Run(receiver, func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-				var log journal
+				var log fixture.Log
 				node := sim.Start("host", func(c *vatwork.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 				x := p.serveAs(t, sim, receiver, node, node)
 				for _, text := range texts {

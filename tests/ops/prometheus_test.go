@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/nodetest"
 )
 
@@ -56,7 +57,7 @@ scrape_configs: [{job_name: vatwork, static_configs: [{targets: [%s]}]}]
 	folder := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(folder, "alerts.yaml"), []byte(rules), 0o600))
 	check(t, os.WriteFile(filepath.Join(folder, "prometheus.yml"), []byte(config), 0o600))
-	var log journal
+	var log fixture.Log
 	cmd := exec.Command(prometheus, "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+s.address, "--log.level=warn")
 	cmd.Dir, cmd.Stderr = folder, &log
 	check(t, cmd.Start())

@@ -16,23 +16,11 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/web"
 )
-
-// A pipeListener accepts the connections that are sent to it.
-type pipeListener chan net.Conn
-
-func (l pipeListener) Accept() (net.Conn, error) {
-	if c, ok := <-l; ok {
-		return c, nil
-	}
-	return nil, net.ErrClosed
-}
-
-func (l pipeListener) Close() error   { close(l); return nil }
-func (l pipeListener) Addr() net.Addr { return new(net.TCPAddr) }
 
 // A page has called subscribe over a WebSocket.
 type page struct {
@@ -43,7 +31,7 @@ type page struct {
 
 // openPage serves x at a node, and connects a page that calls subscribe a number of times.
 func (s stopTest) openPage(n *vatwork.Node, x ticker.Ticker, calls int) *page {
-	h, l := web.NewHandler(n, web.Options{}), make(pipeListener)
+	h, l := web.NewHandler(n, web.Options{}), make(fixture.Listener)
 	s.must(web.Publish(h, "ticker", x, ticker.RegisterSchema))
 	server := &http.Server{Handler: h}
 	go server.Serve(l)

@@ -19,29 +19,17 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/web"
 )
 
-// A pipeListener accepts the connections that a test sends it.
-type pipeListener chan net.Conn
-
-func (l pipeListener) Accept() (net.Conn, error) {
-	if c, ok := <-l; ok {
-		return c, nil
-	}
-	return nil, net.ErrClosed
-}
-
-func (l pipeListener) Close() error   { close(l); return nil }
-func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
-
 // openPage does what `await x[method](update)` does in a browser. The page gives r one value at a time. A text stands for
 // the number that it begins with.
 func (s *scene) openPage(r *reader, x ref.Object, method string, register func(*schemas.Registry)) {
-	handler, listener := web.NewHandler(s.from.(*vatwork.Node), web.Options{}), make(pipeListener)
+	handler, listener := web.NewHandler(s.from.(*vatwork.Node), web.Options{}), make(fixture.Listener)
 	s.must(web.Publish(handler, "x", x, register))
 	server := &http.Server{Handler: handler}
 	go func() { _ = server.Serve(listener) }()

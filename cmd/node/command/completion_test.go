@@ -15,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
@@ -91,7 +92,7 @@ func testShell(t *testing.T, v *village, name string, args []string, setUp strin
 	shell.Path, shell.Args[0] = path, name
 	shell.Dir, shell.Stdin, shell.Stdout, shell.Stderr = folder, slave, slave, slave
 	shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	screen := &syncBuffer{}
+	screen := &fixture.Log{}
 	if err := shell.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 )
 
 // runOnFullDisk starts a node on its own tiny file system, stops it, fills the file system and
@@ -33,7 +35,7 @@ func TestFullDisk(t *testing.T) {
 		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: uid, Size: 1}}
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: gid, Size: 1}}
 	}
-	log := &syncBuffer{}
+	log := &fixture.Log{}
 	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
 		t.Skip("no file systems of one's own here: ", err)

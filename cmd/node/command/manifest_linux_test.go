@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 )
 
 // A testPod runs the container of the manifest as a process on a loopback address, with volumes mounted as in Kubernetes.
@@ -26,7 +28,7 @@ type testPod struct {
 	binary string
 	fields map[string]string
 	join   string // replaces the name of the Service, which resolves only in the DNS of a cluster
-	log    *syncBuffer
+	log    *fixture.Log
 }
 
 // mount gives the volumes to the fsGroup of the pod, as Kubernetes does each time a pod starts.
@@ -124,7 +126,7 @@ func TestManifestRuns(t *testing.T) {
 	var pods []*testPod
 	for i := range 2 {
 		name := "vatnode-" + strconv.Itoa(i)
-		log := &syncBuffer{}
+		log := &fixture.Log{}
 		t.Cleanup(func() {
 			if t.Failed() {
 				t.Logf("%s:\n%s", name, log)

@@ -3,18 +3,18 @@
 package command
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"os/signal"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 )
 
 // openTerminal returns both ends of a new pseudo-terminal. Closing master acts like closing a
@@ -42,34 +42,16 @@ func openTerminal(t *testing.T) (master, slave *os.File) {
 	return master, slave
 }
 
-// syncBuffer holds the output of a process that still runs.
-type syncBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (b *syncBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *syncBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
-}
-
 // runInTerminal starts a node in a new terminal, through a shell that first runs before, and waits
 // until the node answers.
-func (v *village) runInTerminal(name, before string) (cmd *exec.Cmd, master *os.File, log *syncBuffer) {
+func (v *village) runInTerminal(name, before string) (cmd *exec.Cmd, master *os.File, log *fixture.Log) {
 	v.t.Helper()
 	master, slave := openTerminal(v.t)
 	cmd, _, _ = vatnode(v.t, v.folder, "run", "--name", name, "--data", v.data(name))
 	self := cmd.Path
 	cmd.Path = "/bin/sh"
 	cmd.Args = append([]string{"sh", "-c", before + `exec "$0" "$@"`, self}, cmd.Args[1:]...)
-	log = &syncBuffer{}
+	log = &fixture.Log{}
 	cmd.Stdin, cmd.Stderr = slave, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {

@@ -6,25 +6,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/saved/database"
 )
 
-func must[T any](x T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return x
-}
-
 func join(s *Server, name string) database.Membership {
-	return must(s.Connect(name, func() bool { return false }).Join(context.Background(), name))
+	return fixture.Must(s.Connect(name, func() bool { return false }).Join(context.Background(), name))
 }
 
 // take renews m until it gets slot 0.
 func take(m database.Membership) database.Held {
 	for ; ; time.Sleep(m.Interval()) {
-		must(m.Renew(context.Background(), database.Presence{}))
-		if h := must(m.Take(context.Background(), []int{0}))[0]; h != nil {
+		fixture.Must(m.Renew(context.Background(), database.Presence{}))
+		if h := fixture.Must(m.Take(context.Background(), []int{0}))[0]; h != nil {
 			return h
 		}
 	}
@@ -45,7 +39,7 @@ func TestTakeoverFencesLateWrite(t *testing.T) {
 			t.Error("two nodes have a lease at once")
 		}
 		s.Heal()
-		if err := <-late; err == nil || must(next.Get(t.Context(), "key")) != nil {
+		if err := <-late; err == nil || fixture.Must(next.Get(t.Context(), "key")) != nil {
 			t.Errorf("the late write was accepted: %v", err)
 		}
 	})
@@ -62,9 +56,9 @@ func TestAbandonedWriteNeverOvertakes(t *testing.T) {
 				t.Fatal("a write succeeded while the database hangs")
 			}
 			s.Heal()
-			first := string(must(h.Get(t.Context(), "key")))
+			first := string(fixture.Must(h.Get(t.Context(), "key")))
 			time.Sleep(time.Second)
-			if then := string(must(h.Get(t.Context(), "key"))); then != first {
+			if then := string(fixture.Must(h.Get(t.Context(), "key"))); then != first {
 				t.Errorf("seed %d: read %q, and then %q", seed, first, then)
 			}
 		})

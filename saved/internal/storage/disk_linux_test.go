@@ -14,6 +14,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/saved/database"
 )
 
@@ -51,7 +52,7 @@ func TestFullDisk(t *testing.T) {
 	path := filepath.Join(folder, "saved.db")
 	db := open(t, path)
 	want, err := fill(db, 1000, 10_000)
-	wantError(t, err, "no space left on device")
+	fixture.WantError(t, err, "no space left on device")
 	for range 2 {
 		got, err := readAll(t, db)
 		if err != nil || !slices.Equal(got, want) {
@@ -120,7 +121,7 @@ func TestFailedMap(t *testing.T) {
 	reserve = make([]byte, 32<<20)
 	reserve = nil
 	runtime.GC()
-	wantError(t, f.Set(t.Context(), database.Entry{Key: "large", Value: make([]byte, 100_000)}), "cannot allocate memory")
+	fixture.WantError(t, f.Set(t.Context(), database.Entry{Key: "large", Value: make([]byte, 100_000)}), "cannot allocate memory")
 	f.commit = commit
 	if got, err := readAll(t, f); err != nil || !slices.Equal(got, want) {
 		t.Errorf("afterwards, the file has %q, %v, want %q", got, err, want)

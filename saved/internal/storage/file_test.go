@@ -10,17 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved/database"
 )
-
-// wantError checks that something fails for the given reason.
-func wantError(t *testing.T, err error, want string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("got the error %v, want one with %q", err, want)
-	}
-}
 
 // wantFileError checks that a file cannot be opened, and that the error names it and says what to do.
 func wantFileError(t *testing.T, path, advice string) {
@@ -29,8 +22,8 @@ func wantFileError(t *testing.T, path, advice string) {
 	if err == nil {
 		db.Close()
 	}
-	wantError(t, err, advice)
-	wantError(t, err, path)
+	fixture.WantError(t, err, advice)
+	fixture.WantError(t, err, path)
 }
 
 // fill writes entries until a write fails, and returns their keys and the error. Each value begins
@@ -124,7 +117,7 @@ func TestDamage(t *testing.T) {
 		}
 		db, err := OpenFile(path)
 		if err != nil {
-			wantError(t, err, "put a copy in its place")
+			fixture.WantError(t, err, "put a copy in its place")
 			continue
 		}
 		readAll(t, db)

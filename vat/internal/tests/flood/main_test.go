@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
@@ -22,8 +23,4 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func check(err error) {
-	if err != nil {
-		panic(err)
-	}
-}
+var check = fixture.PanicIf

@@ -7,6 +7,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
+
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 )
 
 // TestTeeth runs scenario files while embargoes are ignored. Their directives "must" have to fail.
@@ -69,8 +71,4 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func check(err error) {
-	if err != nil {
-		panic(err)
-	}
-}
+var check = fixture.PanicIf
