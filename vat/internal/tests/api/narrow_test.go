@@ -260,7 +260,7 @@ func TestRevokeUnreachable(t *testing.T) {
 	inBank(t, func(b *bank) {
 		_, _, grant := holders["checked by the host"](b)
 		b.at("carol").close()
-		b.wantError("Revoke()", grant.Revoke(b.Context()), exc.Failed, "not revoked")
+		b.wantError("Revoke()", grant.Revoke(b.Context()), exc.Disconnected, "not revoked")
 	})
 }
 
@@ -468,7 +468,7 @@ func TestNarrowBounded(t *testing.T) {
 			for range 100 {
 				x, grant, err := vat.Narrow(w.Context(), alice.Vat, whole)
 				if err != nil {
-					w.wantError("Narrow()", errors.Unwrap(err), exc.Overloaded, "PeerBytes")
+					w.wantError("Narrow()", err, exc.Overloaded, "PeerBytes")
 					break
 				}
 				x.Release()
