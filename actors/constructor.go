@@ -8,12 +8,12 @@ import (
 
 // ConstructorKey is the context key of a *Scope whose constructor is running.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type ConstructorKey struct{}
 
 // A Construction describes a goroutine that runs a constructor, and what has to wait for it.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type Construction struct {
 	hosts []*Host // the actor, and then the ancestors whose constructors are spawning it
 }
@@ -21,7 +21,7 @@ type Construction struct {
 // ConstructionOf returns nil unless ctx belongs to a constructor, and the caller is that constructor itself. Goroutines
 // that it has started share its context, but may wait for the actor.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 func ConstructionOf(ctx context.Context) *Construction {
 	s, _ := ctx.Value(ConstructorKey{}).(*Scope)
 	if s == nil {

@@ -1,13 +1,14 @@
-// Package actors configures a vat's actors. Package vat starts them, and takes a [Policy], which controls restarts, and
-// an [Admission], which bounds the mailbox:
+// Package actors is Vatwork's actor layer, built on protoactor-go. It runs an actor's methods and timers one at a time,
+// bounds its mailbox, and restarts or stops it when it panics.
+//
+// Programs spawn actors with package vat, and configure them with a [Policy], which controls restarts, and an [Admission],
+// which bounds the mailbox:
 //
 //	c, err := vat.SpawnPrivate(v, newCounter,
 //		vat.Supervised(actors.Policy{Restarts: 3, Within: time.Minute}),
 //		vat.Admitting(actors.Admission{Calls: 100}))
 //
-// [Ask] and [PipeTo] connect objects to plain protoactor-go actors. Programs need nothing else from this package. The
-// other names implement lifecycles, timers and supervision for package vat, and are marked as deprecated. See
-// docs/actors.md.
+// [Ask] and [PipeTo] connect objects to plain protoactor-go actors. See docs/actors.md.
 //
 // # The supervision tree
 //
@@ -23,14 +24,30 @@
 //	    ├── transport            frames the messages (package transport)
 //	    └── question/3, answer/5, import/0, export/2, embargo/0
 //
-// The actors below a session share the vat's event loop as their mailbox, because that loop determines the order of
-// calls.
+// # The protocol's actors
+//
+// Each entry in a session's tables is an actor, too. Each kind has its own file in vat/internal/session:
+//
+//   - question.go: a call that this vat has sent
+//   - answer.go: a call that it has received
+//   - import.go: a reference to a peer's object
+//   - export.go: a reference that a peer holds
+//   - embargo.go: calls that are held back to keep their order while a reference moves to a shorter path
+//
+// They share the vat's event loop as their mailbox, because that loop determines the order of calls.
+// docs/architecture.md follows them through a handoff, and explains how they differ from ordinary actors.
 //
 // # Panics
 //
 // When a method panics, the call fails and the stack trace is logged. The parent's strategy then restarts the actor
 // (and possibly its siblings), stops it, or escalates. On a restart, the old instance shuts down, the constructor
 // creates a new one, and the queued calls run on it.
+//
+// # Low-level API
+//
+// A [Host] is one actor, an [Instance] is its state between two restarts, and a [Scope] holds that instance's timers and
+// children. A [Supervisor] holds the tree. Package vat runs a program's actors with these and the other names that are
+// marked as low-level, so programs don't use them directly.
 package actors
 
 // To follow a panic through the code, read run.go, supervisor.go, instance.go and lifecycle.go, in that order.

@@ -15,8 +15,7 @@ import (
 
 // HostConfig configures an actor. Each vat.SpawnOption modifies it.
 //
-// Deprecated: It is exported only for Vatwork's own packages. Use spawn options, such as vat.Supervised and
-// vat.Admitting.
+// Low-level: Programs use spawn options, such as vat.Supervised and vat.Admitting.
 type HostConfig struct {
 	Name string // appears in logs and errors
 
@@ -49,7 +48,7 @@ type HostConfig struct {
 
 // An Owner is notified about an actor. Its methods must not block.
 //
-// Deprecated: It is exported only for Vatwork's own packages. Use vat.Observer or vat.Watch.
+// Low-level: Programs use vat.Observer or vat.Watch.
 type Owner interface {
 	// Panicked is called for each panic, before the actor restarts or stops.
 	Panicked(m capnp.Method, reason any)
@@ -61,7 +60,7 @@ type Owner interface {
 
 // A Host is one actor: its mailbox, its current [Instance], and its place in the supervision tree.
 //
-// Deprecated: It is exported only for Vatwork's own packages. Use vat.SpawnActor or vat.SpawnPrivate.
+// Low-level: Programs use vat.SpawnActor or vat.SpawnPrivate.
 type Host struct {
 	process    process
 	supervisor *Supervisor
@@ -121,7 +120,7 @@ func (h *Host) restartsLocked() *restarts {
 
 // History records an actor's restarts.
 //
-// Deprecated: It is exported only for Vatwork's own packages. Use vat.Vat.Tree.
+// Low-level: Programs use vat.Vat.Tree.
 type History struct {
 	Restarts    int    // for any reason
 	LastFailure string // "" if there was none

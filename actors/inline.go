@@ -13,7 +13,7 @@ import (
 //
 // Use Inline for actors that only change their state, or add to a queue. An actor that sends to itself deadlocks.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 func Inline() actor.PropsOption {
 	return actor.WithMailbox(func() actor.Mailbox { return &inlineMailbox{} })
 }

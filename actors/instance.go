@@ -12,7 +12,7 @@ import (
 
 // An Instance is the state of an actor from one call of its constructor until it restarts or stops.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type Instance struct {
 	host   *Host
 	ending atomic.Pointer[ending] // nil until the instance is retired

@@ -19,7 +19,7 @@ var errNoParent = errors.New("the parent actor has stopped")
 // SpawnBelow spawns a child of parent, which must have the mailbox [Inline] and the receive function [Parent].
 // It returns a PID even if it fails. After a failure, messages to the PID are dropped.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 func SpawnBelow(system *actor.ActorSystem, parent *actor.PID, name string, props *actor.Props) (*actor.PID, error) {
 	spawn := &spawnChild{name: name, props: props, pid: actor.NewPID(parent.Address, parent.Id+"/"+name), err: errNoParent}
 	system.Root.Send(parent, spawn)
@@ -29,7 +29,7 @@ func SpawnBelow(system *actor.ActorSystem, parent *actor.PID, name string, props
 // Parent is the receive function of an actor that only spawns children, for [SpawnBelow]. Other receive functions
 // can call it.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 func Parent(ctx actor.Context) {
 	switch msg := ctx.Message().(type) {
 	case *spawnChild:
@@ -45,7 +45,7 @@ func Parent(ctx actor.Context) {
 // StopOnFailure returns a strategy that stops a child that has failed, and then calls failed in the supervisor's turn.
 // It never restarts a child, because a restarted session would lose the IDs that its peer uses.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 func StopOnFailure(failed func(child *actor.PID, reason any)) actor.SupervisorStrategy {
 	return stopOnFailure(failed)
 }

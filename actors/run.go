@@ -13,7 +13,7 @@ import (
 // A Beginner is a context that is notified when the method of its call begins. If the call was already canceled, the
 // context becomes done then. on is the instance that has the method, or nil.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type Beginner interface{ Begins(on *Instance) }
 
 // Call runs a method on the current instance, once there is one. The method gets a nil *server.Call.

@@ -10,7 +10,7 @@ import (
 // A Scope holds an instance's resources: its context, timers, monitors and children. It is that context itself, and
 // vat.Actor is a handle for it.
 //
-// Deprecated: It is exported only for Vatwork's own packages. Use vat.Actor.
+// Low-level: Programs use vat.Actor.
 type Scope struct {
 	instance *Instance
 	children family
@@ -32,12 +32,12 @@ type Scope struct {
 
 // ScopeKey is the context key of a *Scope, in the context of an actor's constructor, method or callback.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type ScopeKey struct{}
 
 // ScopeOf returns the scope that ctx belongs to, or nil.
 //
-// Deprecated: It is exported only for Vatwork's own packages. Use vat.ActorOf.
+// Low-level: Programs use vat.ActorOf.
 func ScopeOf(ctx context.Context) *Scope {
 	s, _ := ctx.Value(ScopeKey{}).(*Scope)
 	return s

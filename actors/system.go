@@ -14,7 +14,7 @@ import (
 // each vat, and not for each object. Stop it with [actor.ActorSystem.Shutdown] once its actors have
 // stopped.
 //
-// Deprecated: It is exported only for Vatwork's own packages. Use vat.Vat.ActorSystem.
+// Low-level: Programs use vat.Vat.ActorSystem.
 func NewSystem(logger *slog.Logger) *actor.ActorSystem {
 	system := actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {
 		return slog.New(systemLog{logger.Handler()})

@@ -1,7 +1,9 @@
 package repo
 
 import (
+	"cmp"
 	"flag"
+	"fmt"
 	"go/ast"
 	"go/token"
 	"path"
@@ -11,10 +13,10 @@ import (
 	"testing"
 )
 
-var deprecated = flag.Bool("deprecated", false, "check that the code in the manual uses no deprecated names")
+var deprecated = flag.Bool("deprecated", false, "check that the code in the manual uses no deprecated or low-level names")
 
 // TestDocumentsQuoteNothingDeprecated applies staticcheck's rule SA1019 to the Go code that documents quote. Much of it is in
-// tests, where staticcheck allows the deprecated names of the package under test.
+// tests, where staticcheck allows the deprecated names of the package under test. It treats low-level names the same way.
 func TestDocumentsQuoteNothingDeprecated(t *testing.T) {
 	if !*deprecated {
 		t.Skip("it runs with -deprecated")
@@ -31,10 +33,10 @@ func TestDocumentsQuoteNothingDeprecated(t *testing.T) {
 			}
 		}
 	}
-	set, isDeprecated, isChecked := token.NewFileSet(), map[token.Pos]bool{}, map[string]bool{}
+	set, isDiscouraged, isChecked := token.NewFileSet(), map[token.Pos]bool{}, map[string]bool{}
 	checkSource(t, set, "linux", packages, func(p typed) {
 		for _, f := range p.files {
-			markDeprecated(f, isDeprecated)
+			markDiscouraged(f, isDiscouraged)
 		}
 		for _, f := range p.files {
 			file := set.File(f.Pos())
@@ -49,8 +51,8 @@ func TestDocumentsQuoteNothingDeprecated(t *testing.T) {
 				}
 				isChecked[file.Name()] = true
 				for n := range ast.Preorder(d) {
-					if id, ok := n.(*ast.Ident); ok && p.uses[id] != nil && isDeprecated[p.uses[id].Pos()] {
-						t.Errorf("%v: the manual quotes this use of %s, which is deprecated", set.Position(id.Pos()), id.Name)
+					if id, ok := n.(*ast.Ident); ok && p.uses[id] != nil && isDiscouraged[p.uses[id].Pos()] {
+						t.Errorf("%v: the manual quotes this use of %s, which is deprecated or low-level", set.Position(id.Pos()), id.Name)
 					}
 				}
 			}
@@ -63,10 +65,59 @@ func TestDocumentsQuoteNothingDeprecated(t *testing.T) {
 	}
 }
 
-// markDeprecated adds the positions of the names that f declares as deprecated.
-func markDeprecated(f *ast.File, positions map[token.Pos]bool) {
+// TestExamplesUseNothingLowLevel keeps the low-level names of package actors out of the code that users copy. staticcheck finds
+// only deprecated ones.
+func TestExamplesUseNothingLowLevel(t *testing.T) {
+	all, lowLevel := sources(t), map[string]bool{}
+	for _, s := range all {
+		if s.dir() != "actors" {
+			continue
+		}
+		marked := map[token.Pos]bool{}
+		markDiscouraged(s.file, marked)
+		for n := range ast.Preorder(s.file) {
+			if id, ok := n.(*ast.Ident); ok && marked[id.Pos()] {
+				lowLevel[id.Name] = true
+			}
+		}
+	}
+	for _, s := range all {
+		if partOf(s.dir()) == "examples" || strings.HasPrefix(s.base(), "example_") {
+			for _, name := range usesOfActors(s, lowLevel) {
+				t.Errorf("%s uses actors.%s, which is low-level", s.path, name)
+			}
+		}
+	}
+	for _, src := range []string{`import "%s"; var _ actors.Host; var _ actors.Policy`, `import a "%s"; var _ a.Host`} {
+		s := parse(t, "examples/x.go", fmt.Appendf(nil, "package x; "+src, module+"/actors"))
+		if got := usesOfActors(s, lowLevel); !slices.Equal(got, []string{"Host"}) {
+			t.Errorf("%s: found %q, want Host", src, got)
+		}
+	}
+}
+
+// usesOfActors returns those of the given names of package actors that s uses.
+func usesOfActors(s source, names map[string]bool) (used []string) {
+	importedAs := ""
+	for n := range ast.Preorder(s.file) {
+		switch n := n.(type) {
+		case *ast.ImportSpec:
+			if n.Path.Value == `"`+module+`/actors"` {
+				importedAs = cmp.Or(n.Name, ast.NewIdent("actors")).Name
+			}
+		case *ast.SelectorExpr:
+			if x, ok := n.X.(*ast.Ident); ok && x.Name == importedAs && names[n.Sel.Name] {
+				used = append(used, n.Sel.Name)
+			}
+		}
+	}
+	return used
+}
+
+// markDiscouraged adds the positions of the names that f declares as deprecated or low-level.
+func markDiscouraged(f *ast.File, positions map[token.Pos]bool) {
 	mark := func(doc *ast.CommentGroup, names ...*ast.Ident) {
-		if strings.Contains("\n"+doc.Text(), "\nDeprecated: ") {
+		if text := "\n" + doc.Text(); strings.Contains(text, "\nDeprecated: ") || strings.Contains(text, "\nLow-level: ") {
 			for _, name := range names {
 				positions[name.Pos()] = true
 			}
