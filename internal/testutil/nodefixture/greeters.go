@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
-	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 )
 
 // Greet calls g, and waits for the result.
