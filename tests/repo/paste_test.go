@@ -139,8 +139,12 @@ func TestCommands(t *testing.T) {
 	}
 	t.Cleanup(func() { os.RemoveAll(home) })
 	env := append(published(t, root), "HOME="+home, "XDG_CONFIG_HOME="+home+"/.config", "GOBIN="+home+"/go/bin")
-	t.Run("README.md", func(t *testing.T) { pasteAll(t, read(t, root, "README.md"), home, env) })
 	clone := filepath.Join(home, path.Base(module))
+	t.Run("README.md", func(t *testing.T) {
+		all := chapters(read(t, root, "README.md"))
+		pasteAll(t, all[:1], home, env) // The quick start makes the clone.
+		pasteAll(t, all[1:], clone, env)
+	})
 	t.Run("vatgen init", func(t *testing.T) { followInit(t, read(t, root, "README.md"), clone, env) })
 	t.Run("vatgen init without a clone", func(t *testing.T) { initPublished(t, home, unoptimized(env)) })
 	for _, page := range documents(t) {
@@ -156,11 +160,11 @@ func TestCommands(t *testing.T) {
 			// The clone always has the same path, because Go would recompile everything for another path.
 			cleanClone(t, clone, env)
 			if document := read(t, root, page); strings.Contains(document, "./cmd/vatgen init") {
-				pasteAll(t, document, clone, inWorkspace(clone, env))
+				pasteAll(t, all, clone, inWorkspace(clone, env))
 			} else if strings.Contains(document, "go get "+module) {
-				pasteAll(t, document, clone, unoptimized(env))
+				pasteAll(t, all, clone, unoptimized(env))
 			} else {
-				pasteAll(t, document, clone, env)
+				pasteAll(t, all, clone, env)
 			}
 		})
 	}
@@ -200,8 +204,8 @@ func mustPaste(t *testing.T, folder, script string, env []string) string {
 }
 
 // pasteAll pastes the commands of each chapter of a document, and compares what they print with what the document shows.
-func pasteAll(t *testing.T, document, folder string, env []string) {
-	for _, c := range chapters(document) {
+func pasteAll(t *testing.T, all []chapter, folder string, env []string) {
+	for _, c := range all {
 		t.Run(c.heading, func(t *testing.T) {
 			printed := mustPaste(t, folder, c.script(), env)
 			if line := missing(c.shown(), printed); line != "" {
