@@ -3,9 +3,9 @@ package saved
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/saved/internal/references"
 	"github.com/vatwork/vatwork/saved/internal/route"
@@ -53,10 +53,10 @@ func Erase(ctx context.Context, at vatwork.Finder, kind, key string) error {
 	}
 	ctx = withoutKey(ctx)
 	if err := references.RevokeLinks(ctx, at, kind, key); err != nil { // first, so that no holder writes the object again
-		return fmt.Errorf("saved: Erase: %w", err)
+		return errcode.Annotate("saved: Erase", err)
 	}
 	if err := kindAt(at, kind).Erase(ctx, key); err != nil {
-		return fmt.Errorf("saved: Erase: %w", err)
+		return errcode.Annotate("saved: Erase", err)
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -57,7 +58,7 @@ func Narrow[C ref.Kind](ctx context.Context, v *Vat, x C, all ...Term) (narrowed
 	g := &Grant{vat: v}
 	c, err := g.begin(ctx, object, t)
 	if err != nil {
-		return narrowed, nil, errcode.Wrapf("vat: Narrow: %w", err)
+		return narrowed, nil, errcode.Annotate("vat: Narrow", err)
 	}
 	g.narrowed = FromClient[ref.Ref](v, c.AddRef())
 	return FromClient[C](v, c), g, nil
@@ -142,12 +143,12 @@ func (g *Grant) Revoke(ctx context.Context) error {
 	case !narrowed.IsValid():
 	case g.host == v.ID():
 		if err := v.guards.AwaitSettled(ctx, func(settled func(error)) { v.guards.Revoke(g.id, settled) }); err != nil {
-			return errcode.Wrapf("vat: Revoke: %w", err)
+			return errcode.Annotate("vat: Revoke", err)
 		}
 	default:
 		if err := g.revokeBy(ctx, ToClient(v, narrowed)); err != nil {
 			if again := g.revokeBy(ctx, v.Bootstrap(ctx, g.host, g.addrs...)); again != nil {
-				return errcode.Wrapf("vat: not revoked: %w; and by the bootstrap capability of the host: %w", err, again)
+				return errcode.Annotate("vat: not revoked", fmt.Errorf("%w; and by the bootstrap capability of the host: %w", err, again))
 			}
 		}
 	}

@@ -76,7 +76,7 @@ func plain(err error) error {
 		_, waits, _ := strings.Cut(err.Error(), string(e)) // The vat adds what the call was waiting for, if it knows.
 		return e + late(waits)
 	}
-	if e, ok := err.(*exc.Exception); ok { // Only the outermost exception names the method.
+	if e, ok := err.(*exc.Exception); ok && e.Prefix == "" { // Only the outermost exception names the method.
 		if cause := errors.Unwrap(e.Cause); cause != nil {
 			return &exc.Exception{Type: e.Type, Cause: cause}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/transport"
@@ -155,7 +156,7 @@ func RevokeLinks(ctx context.Context, at vatwork.Finder, kind, key string) error
 		isDone[r.Name] = true
 		err := atStore(ctx, at, storeapi.LinksName(r.Name), func(links storeapi.Links) error { return links.RevokeAll(ctx, kind, key) })
 		if err != nil {
-			return fmt.Errorf("the links in the store of node %s: %w", r.HolderName, err)
+			return errcode.Annotate(fmt.Sprintf("the links in the store of node %s", r.HolderName), err)
 		}
 	}
 	return nil

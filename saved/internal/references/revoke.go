@@ -3,7 +3,6 @@ package references
 import (
 	"context"
 	"errors"
-	"fmt"
 	"runtime/debug"
 	"slices"
 	"time"
@@ -36,7 +35,7 @@ func (s *Store) revokeAndWait(ctx context.Context, digests ...digest) error {
 		return err
 	}
 	if err := s.inUse.awaitCanceled(ctx, ended...); err != nil {
-		return fmt.Errorf("saved: Revoke: %w", err)
+		return errcode.Annotate("saved: Revoke", err)
 	}
 	return nil
 }

@@ -469,6 +469,7 @@ func TestNarrowBounded(t *testing.T) {
 				x, grant, err := vat.Narrow(w.Context(), alice.Vat, whole)
 				if err != nil {
 					w.wantError("Narrow()", err, exc.Overloaded, "PeerBytes")
+					w.wantError("its cause", errors.Unwrap(err), exc.Overloaded, "PeerBytes")
 					break
 				}
 				x.Release()
