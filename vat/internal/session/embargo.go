@@ -7,15 +7,16 @@ import (
 
 // An embargo holds new calls on a reference whose route has changed, so that they don't overtake the calls on the old
 // route. It stands until a marker has followed those calls: a Disembargo, or a probe, which is a call that does nothing.
+// It is created by remote.Loopback, the two Embargoed methods, Session.awaitProbe, detour.switchTo or Core.join.
 //
 //	standing  Disembargo for a loopback, Lift for the other kinds: the calls continue, and it is closed.
 //	          Stop: the calls fail, and the reference breaks. A loopback is then stopped, and the other kinds are closed.
 //	          SessionLost: a loopback fails its calls, and is closed. The other kinds keep standing, outside of the table.
-//	          Unused: closed.
+//	          Unused: closed. A loopback never receives this.
 //	stopped   Its id stays reserved, because the peer will still send it back. Disembargo, SessionLost: closed.
 //	closed    Its id and its queue are freed.
 type embargo struct {
-	s     *Session // nil if no table lists it: see join.list
+	s     *Session // nil if it was never added to a table: see join.list
 	id    uint32   // appears on the wire only for a loopback
 	kind  embargoKind
 	state embargoState

@@ -8,7 +8,7 @@ import (
 // An entry is a question, an answer, an import, an export or an embargo. After its creation, each step of its life is a
 // message to its Receive method, whether that comes from the peer, the entry's PID, a timer, or another part of this vat.
 // Reference counts, flags and reads need no message. If a peer's message is invalid in the entry's state, the entry aborts
-// its session.
+// its session, unless the session's own checks have already done so.
 //
 // All entries share one mailbox, the vat's event loop. Within a turn, sending a message is a method call, so no call is ever
 // in transit between two entries, where another one could overtake it. As a result, Receive is reentrant.
@@ -17,6 +17,7 @@ import (
 // A message that is a single pointer counts as retained if that pointer is, and then all messages of its kind move to the heap.
 
 // Messages from the peer, which the session has checked and routed by id. Each kind's Receive says what they mean to it.
+// The session also synthesizes a Return if the peer rejects a request, as in Session.Refused.
 type (
 	msgCall struct {
 		*Incoming
