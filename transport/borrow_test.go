@@ -1,17 +1,22 @@
 package transport
 
 import (
+	"bufio"
+	"bytes"
 	"errors"
 	"math/rand/v2"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"sync"
 	"testing"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 
 // TestReadFor lets callers read the connection, with many orders of events: some give up while they read, the peer sends
@@ -233,5 +238,36 @@ func TestReadForBadFrame(t *testing.T) {
 		t.Errorf("the error is not a *FrameError")
 	}
 	c.tell(&Close{})
+	<-c.Done()
+}
+
+// TestReadForPanics lets the loan panic when a caller returns the connection. That closes the connection, and spares the caller.
+func TestReadForPanics(t *testing.T) {
+	a, b := connect(t, listenPlain(t, "alice", Config{}), listenPlain(t, "bob", Config{}))
+	c := &callers{t: t, closed: make(chan error, 1)}
+	c.driven = driven{NewActor(a, c, Limits{})().(*Actor), nil}
+	c.loan = quick.NewLoan(c.stream.stream, false, func() *bufio.Reader {
+		if bytes.Contains(debug.Stack(), []byte(".ReadFor(")) {
+			panic("reading ahead")
+		}
+		return c.stream.in.r
+	})
+	if c.loan == nil {
+		t.Skip("callers read on Linux only")
+	}
+	c.tell(&actor.Started{})
+	for n := uint64(0); len(c.closed) == 0; time.Sleep(time.Millisecond) {
+		done := make(chan struct{}, 1)
+		time.AfterFunc(time.Millisecond, func() { done <- struct{}{}; c.Wake(done) })
+		if c.CanRead() {
+			c.ReadFor(done)
+		} else {
+			_ = b.WriteFrames([][]byte{frame(n << 32)}) // The owner rests after a frame.
+			n++
+		}
+	}
+	if err := <-c.closed; !isPanic(err) {
+		t.Errorf("the connection closed with %v, want the panic", err)
+	}
 	<-c.Done()
 }

@@ -157,16 +157,27 @@ func (a *Actor) CanRead() bool { return a.loan.IsFree() }
 // ReadFor waits for the next frames and passes them to the Lender, for a caller whose results may be among them. It
 // returns false if another goroutine is reading, or done holds a value. The sender on done must call Wake afterward.
 func (a *Actor) ReadFor(done chan struct{}) (hasRead bool) {
-	mustHandle := false
-	hasRead = a.loan.Read(done, func() error {
-		err := a.readBatch()
-		mustHandle = err == nil && a.up.(Lender).Queue()
-		return err
-	})
+	hasRead, mustHandle, err := a.readBorrowed(done)
+	if err != nil {
+		a.close(err)
+	}
 	if mustHandle {
 		a.up.(Lender).Handle()
 	}
 	return hasRead
+}
+
+// readBorrowed is the part of ReadFor that uses the connection. The loan passes read errors to the owner, so err is only a panic
+// of the loan itself, which reads ahead when the caller is done.
+func (a *Actor) readBorrowed(done chan struct{}) (hasRead, mustHandle bool, err error) {
+	defer recoverInto(&err)
+	hasRead = a.loan.Read(done, func() (err error) {
+		defer recoverInto(&err)
+		err = a.readBatch()
+		mustHandle = err == nil && a.up.(Lender).Queue()
+		return err
+	})
+	return hasRead, mustHandle, nil
 }
 
 // Wake interrupts the ReadFor that is waiting on done, if any.

@@ -151,9 +151,7 @@ func (l *Loan) Rest() error {
 		return nil // The connection is closed, as the next read shows.
 	}
 	for l.state = resting; l.state != byOwner; {
-		l.mu.Unlock()
-		l.bell.wait()
-		l.mu.Lock()
+		unlocked(&l.mu, l.bell.wait)
 		l.bell.unring()
 		if l.state == resting { // Otherwise a caller was faster, and will set or ring the bell.
 			l.state = byOwner

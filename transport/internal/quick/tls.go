@@ -140,10 +140,8 @@ func (r *records) send(to func([]byte) (int, error)) (isEmpty bool, err error) {
 	r.isHeld = true
 	for isFull := false; r.queue != nil && !isFull && err == nil; {
 		rest := r.queue[r.sent:]
-		r.mu.Unlock()
 		var n int
-		n, err = to(rest)
-		r.mu.Lock()
+		unlocked(&r.mu, func() { n, err = to(rest) })
 		isFull = n < len(rest)
 		r.advanceLocked(n)
 	}
@@ -156,4 +154,11 @@ func (r *records) advanceLocked(n int) {
 		pool.Give(r.queue)
 		r.queue, r.sent = nil, 0
 	}
+}
+
+// unlocked runs f without mu. It locks mu again even if f panics, or the caller's deferred Unlock would end the process.
+func unlocked(mu *sync.Mutex, f func()) {
+	mu.Unlock()
+	defer mu.Lock()
+	f()
 }
