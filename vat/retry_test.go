@@ -82,9 +82,10 @@ func TestRetryUntil(t *testing.T) {
 func TestRetryKeepsType(t *testing.T) {
 	for _, want := range []exc.Type{exc.Disconnected, exc.Overloaded} {
 		synctest.Test(t, func(t *testing.T) {
-			next, last := exc.New(exc.Disconnected, "", "lost"), &exc.Exception{Type: want, Cause: vat.NotRun}
+			cause := errors.New("the last cause")
+			next, last := exc.New(exc.Disconnected, "", "lost"), &exc.Exception{Type: want, Cause: errors.Join(cause, vat.NotRun)}
 			err := vat.Retry(t.Context(), func() (err error) { err, next = next, last; return err })
-			if exc.TypeOf(err) != want || !errors.Is(err, last) || errors.Is(err, vat.NotRun) {
+			if exc.TypeOf(err) != want || !errors.Is(err, cause) || errors.Is(err, vat.NotRun) {
 				t.Errorf("Retry() = %v: %v, want %v with the last error, and without NotRun", exc.TypeOf(err), err, want)
 			}
 		})
