@@ -169,7 +169,7 @@ func (k entryKind) funcsWith(t *testing.T, isStep func(ast.Node) bool) (found []
 
 // checkManual checks that the manual's table has a row for each state but the last one.
 func (k entryKind) checkManual(t *testing.T, scope *types.Scope) {
-	_, rows, _ := strings.Cut(read(t, repository(t), "docs/architecture.md"), "\n| [`"+k.name+"`]")
+	_, rows, _ := strings.Cut(read(t, repository(t), "docs/architecture.md"), "\n| ["+k.name+"]")
 	rows, _, _ = strings.Cut(rows, "\n| [")
 	for _, name := range scope.Names() {
 		c, isConst := scope.Lookup(name).(*types.Const)
