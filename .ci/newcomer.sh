@@ -26,7 +26,7 @@ link_basic_commands() {
 create_newcomer() {
 	local home=$1 goroot
 	[[ $(id -u) != 0 ]] || command -v setpriv >/dev/null || { echo "no setpriv"; return 77; }
-	goroot=$(go env GOROOT) && go mod download && copy_files "$home/my code" && link_basic_commands "$home/bin" || return
+	goroot=$(go env GOROOT) && copy_files "$home/my code" && go -C "$home/my code" mod download && link_basic_commands "$home/bin" || return
 	rm -f "$home"/bin/{gcc,g++,cc,c++,clang*,python*}
 	# The originals may be in a home folder that only root can read.
 	mkdir -p "$home"/{tmp,go/pkg/mod/cache} && cp -RL "$goroot" "$home/goroot" && chmod -R u+w "$home/goroot" &&
