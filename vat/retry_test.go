@@ -69,7 +69,7 @@ func TestRetryUntil(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := vat.Retry(ctx, func() error { return lost })
-		if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, lost) {
+		if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, lost) || exc.TypeOf(err) != exc.Disconnected {
 			t.Errorf("Retry() = %v, want that the time is over, and why it was needed", err)
 		}
 		if runs := 0; vat.Retry(ctx, func() error { runs++; return lost }) != lost || runs != 1 {
