@@ -1,7 +1,7 @@
 // Command workers shows why handoffs exist. It starts a scheduler and two workers as processes, gets a running job from
 // the scheduler, and reads the job's log straight from its worker. Halfway through, it stops the scheduler.
 //
-// With -listen "", the workers have no address. The scheduler then carries the log, and its stop cuts the log off.
+// With -listen "", the workers have no address. The scheduler then carries the log, which can't outlast it.
 package main
 
 //go:generate go run ../../cmd/vatgen workers.capnp
