@@ -13,6 +13,7 @@ const maxAddresses = 16 // how many addresses of a peer a session remembers
 type addressBook struct {
 	addresses []string
 	near      []string // only for vats on this machine
+	marker    string   // from the Hello of a listening client; see clientmark.New
 	isNear    bool     // the peer is on this machine
 	isListed  bool     // the directory of this vat knows the peer
 }
@@ -24,7 +25,13 @@ func (s *Session) hasAddress() bool { return len(s.addresses)+len(s.near) > 0 }
 
 // IsListeningClient reports whether the peer is a client with an address, which may be unreachable.
 func (s *Session) IsListeningClient() bool {
-	return !s.isListed && slices.Contains(s.addresses, clientmark.Address)
+	return !s.isListed && slices.ContainsFunc(s.addresses, clientmark.Is)
+}
+
+// isOtherProcess reports whether a contact's addresses are those of another process than the peer, with the same key. Gossip reports
+// a member's restart, but a session with a client can outlast that client's replacement.
+func (s *Session) isOtherProcess(addresses []string) bool {
+	return s.marker != "" && slices.ContainsFunc(addresses, clientmark.Is) && !slices.Contains(addresses, s.marker)
 }
 
 // IsConnectedAt reports whether the vat has an open session with peer, or is dialing it at the given address.
@@ -52,6 +59,9 @@ func (s *Session) Locate(listed, said, near []string, isNear bool) {
 		return
 	}
 	s.AddAddresses(said)
+	if len(said) > 0 && clientmark.Is(said[0]) {
+		s.marker = said[0]
+	}
 	if isNear {
 		s.near = near
 	}
