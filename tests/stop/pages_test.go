@@ -230,9 +230,9 @@ func TestPageSubscriptionOutlastsWork(t *testing.T) {
 func TestCutOffPageCallIsNamed(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
 		front := s.Start("front")
-		p := s.openPage(front, ticker.TickerFunc(func(ctx context.Context, _ ticker.Subscriber) error {
-			<-ctx.Done()
-			return ctx.Err()
+		p := s.openPage(front, ticker.TickerFunc(func(context.Context, ticker.Subscriber) error {
+			time.Sleep(time.Minute)
+			return nil
 		}), 1)
 		err := front.Close()
 		if _, methods, _ := strings.Cut(fmt.Sprint(err), "pages are waiting for "); !strings.Contains(methods, "subscribe)") {

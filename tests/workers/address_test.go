@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -33,6 +34,7 @@ func TestBadAddressFailsDial(t *testing.T) {
 
 // TestCorrectedAddress restarts an unreachable worker with a working address. Callers don't avoid it for good.
 func TestCorrectedAddress(t *testing.T) {
+	longtests.Slow(t)
 	simulate(t, func(t *testing.T, w *world) {
 		x, user := w.hire("x", behindNAT), w.Dial("user")
 		w.pick(user)
@@ -48,6 +50,7 @@ func TestCorrectedAddress(t *testing.T) {
 
 // TestDeadWorkerIsRarelyDialed holds a proxied reference to a worker that has exited.
 func TestDeadWorkerIsRarelyDialed(t *testing.T) {
+	longtests.Slow(t)
 	simulate(t, func(t *testing.T, w *world) {
 		x, user := w.hire("x", behindNAT), w.Dial("user")
 		ref, _ := w.pick(user)

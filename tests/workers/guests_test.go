@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/memberapi"
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -62,6 +63,7 @@ func TestErrorsAreRedacted(t *testing.T) {
 
 // TestGuestFloods has one guest make more calls than a node would accept. The worker refuses the rest, and serves others.
 func TestGuestFloods(t *testing.T) {
+	longtests.Slow(t)
 	simulate(t, func(t *testing.T, w *world) {
 		x := w.hire("x", listening)
 		a := w.Node("a")
@@ -96,6 +98,7 @@ func TestGuestFloods(t *testing.T) {
 
 // TestSilentGuest cuts off one reader in the middle of a stream.
 func TestSilentGuest(t *testing.T) {
+	longtests.Slow(t)
 	simulate(t, func(t *testing.T, w *world) {
 		x := w.hire("x", listening)
 		silent, _ := w.pick(w.Dial("silent"))
