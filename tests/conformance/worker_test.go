@@ -53,3 +53,11 @@ func (w *world) register(r *run, name string) (api.Receiver, error) {
 	}
 	return vatwork.Lookup[api.Receiver](r.ctx, r.node, "worker-"+name)
 }
+
+// connectToWorker opens the senders' session with the worker. While a handoff still dials its host, each reference accepts a
+// default mailbox's worth of messages, whether that host is a node or a client. That is more than acceptLimit allows.
+func (w *world) connectToWorker() {
+	x := w.senders[0].front.Get(w.ctx, neighbor)
+	defer x.Release()
+	w.must(x.Resolve(w.ctx))
+}

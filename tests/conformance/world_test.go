@@ -166,6 +166,9 @@ func (w *world) start(l load) {
 		w.startIntroducer()
 	}
 	w.startSenders()
+	if w.hasWorker && w.cell.has(bounded) {
+		w.connectToWorker()
+	}
 	w.began.Store(time.Now().UnixNano())
 	if w.cell.has(held) {
 		for _, s := range w.senders {
