@@ -42,7 +42,7 @@ func TestJoinBeyondLoopback(t *testing.T) {
 // TestUserKeyFolderWritable lets others write to the folder of the gossip key that a node uses by
 // default.
 func TestUserKeyFolderWritable(t *testing.T) {
-	home := t.TempDir()
+	home := fixture.ShortDir(t)
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", home)
 	path, err := cluster.UserKeyFile()

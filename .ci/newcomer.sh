@@ -24,13 +24,14 @@ link_basic_commands() {
 # create_newcomer HOME sets up an ordinary user who has Go, the downloaded modules, and a copy of this repository in a path with a
 # space. There is no C compiler or Python, and the build cache is empty.
 create_newcomer() {
-	local home=$1 goroot
+	local home=$1 goroot tmp
 	[[ $(id -u) != 0 ]] || command -v setpriv >/dev/null || { echo "no setpriv"; return 77; }
 	goroot=$(go env GOROOT) && copy_files "$home/my code" && go -C "$home/my code" mod download && link_basic_commands "$home/bin" || return
 	rm -f "$home"/bin/{gcc,g++,cc,c++,clang*,python*}
+	tmp=$(long_tmpdir "$home") && mkdir "$tmp-private" && ln -s "$tmp-private" "$tmp" || return
 	# The originals may be in a home folder that only root can read.
-	mkdir -p "$home"/{tmp,go/pkg/mod/cache} && cp -RL "$goroot" "$home/goroot" && chmod -R u+w "$home/goroot" &&
-		cp -R "$(go env GOMODCACHE)/cache/download" "$home/go/pkg/mod/cache" && ln -s "$home/tmp" "$(long_tmpdir "$home")" || return
+	mkdir -p "$home/go/pkg/mod/cache" && cp -RL "$goroot" "$home/goroot" && chmod -R u+w "$home/goroot" &&
+		cp -R "$(go env GOMODCACHE)/cache/download" "$home/go/pkg/mod/cache" || return
 	[[ $(id -u) != 0 ]] || { chmod o+x "$scratch" && chown -R nobody "$home"; }
 }
 

@@ -253,6 +253,11 @@ func TestMergedNames(t *testing.T) {
 		for _, tt := range []struct{ at, knows, refuses *testNode }{
 			{alice, bob, other}, {bob, bob, other}, {carol, other, bob}, {other, other, bob},
 		} {
+			// A bob asks random members about himself. After doubtAfter of the other cluster in a row, he counts as refused until
+			// he asks one of his own.
+			for end := time.Now().Add(time.Minute); tt.at.Accepted() != nil && time.Now().Before(end); {
+				time.Sleep(10 * time.Millisecond)
+			}
 			knows(tt.at, "alive "+string(tt.knows.id), "refused "+string(tt.refuses.id))
 		}
 		other.close()

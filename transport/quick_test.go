@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 
@@ -40,7 +41,7 @@ func sockets(t *testing.T, network string) (a, b socket) {
 	t.Helper()
 	at := "127.0.0.1:0"
 	if network == "unix" {
-		at = filepath.Join(t.TempDir(), "socket")
+		at = filepath.Join(fixture.ShortDir(t), "socket")
 	}
 	l := must(net.Listen(network, at))
 	defer l.Close()

@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
 
@@ -38,7 +39,7 @@ func socketPair(t *testing.T, network, addr string) (dialed, accepted net.Conn) 
 
 // Both sides begin with a frame, and can close their directions one by one.
 func TestTwoPartyFrames(t *testing.T) {
-	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(t.TempDir(), "s")} {
+	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(fixture.ShortDir(t), "s")} {
 		t.Run(network, func(t *testing.T) {
 			rw, peer := socketPair(t, network, addr)
 			c := TwoParty(rw, Config{})

@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -83,7 +84,7 @@ func TestRetryKeepsType(t *testing.T) {
 	for _, want := range []exc.Type{exc.Disconnected, exc.Overloaded} {
 		synctest.Test(t, func(t *testing.T) {
 			cause := errors.New("the last cause")
-			next, last := exc.New(exc.Disconnected, "", "lost"), &exc.Exception{Type: want, Cause: errors.Join(cause, vat.NotRun)}
+			next, last := exc.New(exc.Disconnected, "", "lost"), &exc.Exception{Type: want, Cause: errcode.With(cause, errcode.Code(vat.NotRun))}
 			err := vat.Retry(t.Context(), func() (err error) { err, next = next, last; return err })
 			if exc.TypeOf(err) != want || !errors.Is(err, cause) || errors.Is(err, vat.NotRun) {
 				t.Errorf("Retry() = %v: %v, want %v with the last error, and without NotRun", exc.TypeOf(err), err, want)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -77,7 +78,7 @@ func TestStartRefusesPlantedFiles(t *testing.T) {
 
 // Whoever can write to the file of Config.Allow can let in any vat.
 func TestReloadRefusesWritableAllow(t *testing.T) {
-	list := filepath.Join(t.TempDir(), "allow")
+	list := filepath.Join(fixture.ShortDir(t), "allow")
 	writeFile(t, list, "# empty\n")
 	n, _ := start(t, configure(t, "n", allowing(list)))
 	if err := os.Chmod(list, 0o666); err != nil {

@@ -8,12 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 )
 
 // Kubernetes gives a volume to the fsGroup of its pod at each mount: folders get mode 02770, and files 0660. A node starts
 // on it again, and restores the modes of its files.
 func TestStartOnRemountedVolume(t *testing.T) {
-	home := t.TempDir()
+	home := fixture.ShortDir(t)
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", home)
 	cfg := configure(t, "n")

@@ -4,23 +4,19 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/nodetest"
 )
 
 // TestBenchLocally lets the benchmark start its own nodes.
 func TestBenchLocally(t *testing.T) {
 	t.Parallel()
-	folder, err := os.MkdirTemp("", "vb") // short enough for sockets
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer os.RemoveAll(folder)
+	folder := fixture.ShortDir(t)
 	cmd, stdout, stderr := vatnode(t, folder, "bench", "handoff", "--for", "10ms", "--callers", "4", "--json")
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("%v: %s", err, stderr)

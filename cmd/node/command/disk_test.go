@@ -13,14 +13,15 @@ import (
 )
 
 // runOnFullDisk starts a node on its own tiny file system, stops it, fills the file system and
-// starts the node again.
+// starts the node again. In an ordinary user's namespace, root's directories seem to belong to
+// a stranger, which strict modes would refuse.
 const runOnFullDisk = `
 mount -t tmpfs -o size=64k,mode=700 none "$1" || exit 77
-"$0" run --name carol --data "$1" &
+"$0" run --name carol --data "$1" --strict-modes=false &
 "$0" id --data "$1" && kill $! && wait $! || exit 1
 cat /dev/zero >"$1/fill" 2>/dev/null
 echo full >&2
-exec "$0" run --name carol --data "$1"
+exec "$0" run --name carol --data "$1" --strict-modes=false
 `
 
 func TestFullDisk(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
@@ -74,7 +75,7 @@ func TestCppTailCallStaysHere(t *testing.T) {
 
 func TestCppOverUnixSocket(t *testing.T) {
 	program(t)
-	path := filepath.Join(t.TempDir(), "socket")
+	path := filepath.Join(fixture.ShortDir(t), "socket")
 	l, err := net.Listen("unix", path)
 	if err != nil {
 		t.Fatal(err)

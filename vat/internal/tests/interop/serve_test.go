@@ -22,12 +22,13 @@ import (
 	"capnproto.org/go/capnp/v3/rpc"
 	rpccp "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
 func TestUnixSocket(t *testing.T) {
-	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "socket"))
+	l, err := net.Listen("unix", filepath.Join(fixture.ShortDir(t), "socket"))
 	if err != nil {
 		t.Fatal(err)
 	}
