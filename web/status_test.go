@@ -28,7 +28,7 @@ func postStatus(h http.Handler, body io.Reader) int {
 func TestRejectionStatus(t *testing.T) {
 	node := nodetest.New(t).Start("host")
 	timeout := fmt.Errorf("reading: %w", os.ErrDeadlineExceeded)
-	_, badURL := url.Parse(":")
+	_, badURL := url.ParseRequestURI("no path")
 	for _, tt := range []struct {
 		err  error
 		want int
