@@ -181,8 +181,10 @@ func (x *Instance) takeShutdownLocked() (shutdown func()) {
 	if x.running.Len() > 0 {
 		return nil
 	}
-	for i := range x.methods {
-		x.methods[i].run = nil
+	if !x.host.sharesMethods() {
+		for i := range x.methods {
+			x.methods[i].run = nil
+		}
 	}
 	if x.scope != nil {
 		x.scope.activated = nil

@@ -8,6 +8,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
+
+	lazy "github.com/vatwork/vatwork/internal/lifecycle/dormant"
 )
 
 // methods are those of an instance.
@@ -20,12 +22,25 @@ type method struct {
 	run func(context.Context, *server.Call) error
 }
 
-func (x *Instance) setMethods(all []server.Method, shutdown func()) {
-	x.methods, x.shutdown = make(methods, len(all)), shutdown
-	for i, m := range all {
-		x.methods[i] = method{unique.Make(m.Method), m.Impl}
+// produceMethods returns the results of HostConfig.Produce for a new instance.
+func (h *Host) produceMethods(produce func() ([]server.Method, func())) (_ methods, shutdown func()) {
+	if h.sharesMethods() {
+		if shared, isKnown := lazy.ConfigOf(h).Methods.Load().(methods); isKnown {
+			return shared, nil
+		}
 	}
+	described, shutdown := produce()
+	all := make(methods, len(described))
+	for i, m := range described {
+		all[i] = method{unique.Make(m.Method), m.Impl}
+	}
+	if h.sharesMethods() {
+		lazy.ConfigOf(h).Methods.Store(all)
+	}
+	return all, shutdown
 }
+
+func (h *Host) sharesMethods() bool { return h.isLazy && lazy.ConfigOf(h).Methods != nil }
 
 // find returns a method, or nil if the instance does not have it.
 func (all methods) find(interfaceID uint64, ordinal uint16) *method {

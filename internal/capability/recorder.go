@@ -26,7 +26,8 @@ type Recorder interface {
 
 // A RecordedCall is a call that was not sent.
 type RecordedCall struct {
-	Target   capnp.Client
+	Target   capnp.Client // may be null if there is a Label
+	Label    Label        // describes the target; may be nil
 	Method   capnp.Method
 	Params   []byte   // a message of one segment, without framing
 	Metadata []string // alternating keys and values
@@ -36,4 +37,10 @@ type RecordedCall struct {
 
 	HasResults    bool // always false for capnpc-go code, which doesn't tell
 	HasReferences bool
+}
+
+// A Label describes the object that a relay leads to.
+type Label interface {
+	// AttachTo stores the description in the metadata of a new client for the relay. It must not block.
+	AttachTo(capnp.Client)
 }

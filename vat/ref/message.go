@@ -21,14 +21,14 @@ func MarshalPacked(x Struct) ([]byte, error) { return marshal(x, (*capnp.Message
 var errStored = errors.New("a struct with references cannot be stored: save these as URIs, with package saved")
 
 func marshal(x Struct, encode func(*capnp.Message) ([]byte, error)) ([]byte, error) {
-	msg, seg := capnp.NewSingleSegmentMessage(nil)
-	defer msg.Release()
-	s, err := capnp.NewRootStruct(seg, x.CapnpSize())
+	w := Writer{t: new(engine.OutTable), at: wire.Root}
+	content, err := wire.NewRoot(&w.s, x.CapnpSize(), 0)
 	if err != nil {
 		return nil, err
 	}
-	t := new(engine.OutTable)
-	x.WriteCapnp(newWriter(s, t))
+	defer content.Release()
+	msg, t := content.Message(), w.t
+	x.WriteCapnp(w)
 	if len(t.Refs) > 0 {
 		t.Fail(errStored)
 	}

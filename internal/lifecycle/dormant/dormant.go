@@ -4,11 +4,13 @@ import (
 	"context"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"unicode"
 	"unicode/utf8"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
+	"capnproto.org/go/capnp/v3/server"
 )
 
 // A Slot holds the Config of an actor that can be dormant. actors.HostConfig and actors.Host embed it.
@@ -23,20 +25,6 @@ func Configure(hostConfig hasSlot, c *Config) { hostConfig.slot().config = c }
 
 // ConfigOf returns the Config of an *actors.Host or *actors.HostConfig, or nil if the actor can't be dormant.
 func ConfigOf(x hasSlot) *Config { return x.slot().config }
-
-// A Front is embedded by a *vat.Relay. H is *actors.Host.
-type Front[H any] struct{ host func() H }
-
-func (f *Front[H]) front() *Front[H] { return f }
-
-// SetActorBehind lets vat.Stop and vat.Restart accept references to a relay, such as that of Config.Self. host returns
-// the actor that the relay stands for, or nil while the object is evicted.
-func SetActorBehind[H any](relay interface{ front() *Front[H] }, host func() H) {
-	relay.front().host = host
-}
-
-// ActorBehind returns the function that was passed to SetActorBehind. It is nil for most relays.
-func ActorBehind[H any](f *Front[H]) func() H { return f.host }
 
 // ErrDeactivated is the cause with which a deactivated instance ends.
 var ErrDeactivated error = exc.New(exc.Disconnected, "", "the object was deactivated")
@@ -56,14 +44,25 @@ type Config struct {
 	// Self returns the reference for vat.Self, which may outlast the actor. It may be nil.
 	Self func() capnp.Client
 
+	// Methods, unless it is nil, is shared by the actors of one vat that have the same methods. Package actors stores the first result of
+	// HostConfig.Produce there, and doesn't call that again. So those methods must reach their object through Dispatcher.
+	Methods    *atomic.Value
+	Dispatcher Dispatcher
+
 	// Actor is set when the actor is spawned, before HostConfig.OnSpawn is called.
 	Actor Actor
+}
+
+// A Dispatcher runs an object's methods, by their index.
+type Dispatcher interface {
+	Dispatch(ctx context.Context, method int, call *server.Call) error
 }
 
 // Path returns the name in the tree of a durable object, given as KIND/KEY. Bytes that are unsafe in a terminal are
 // escaped as in a URL.
 func Path(kindAndKey string) string {
 	var path strings.Builder
+	path.Grow(len("object/") + len(kindAndKey))
 	path.WriteString("object/")
 	for rest := kindAndKey; rest != ""; {
 		r, size := utf8.DecodeRuneInString(rest)

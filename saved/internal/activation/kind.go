@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
-	"slices"
 	"sync"
 	"time"
 
@@ -71,7 +70,7 @@ func ReminderOf(ctx context.Context) (rem *Reminder, isReminder bool) {
 	return rem, isReminder
 }
 
-// WithWake adds the methods that deliver a durable object's reminders.
+// WithWake appends the methods that deliver a durable object's reminders.
 func WithWake(methods []server.Method, handle func(ctx context.Context, reminder string) error) []server.Method {
 	wake := func(ctx context.Context, reminder string) error {
 		due, end, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder)
@@ -95,7 +94,7 @@ func WithWake(methods []server.Method, handle func(ctx context.Context, reminder
 			return wake(ctx, string(call.Params().BorrowData(0)))
 		})
 	}
-	return slices.Concat(methods, []server.Method{m, {Method: storeapi.ReminderMethod, Impl: m.Impl}})
+	return append(methods, m, server.Method{Method: storeapi.ReminderMethod, Impl: m.Impl})
 }
 
 // A reminderCheck refuses reminders that an activation's server can't handle.

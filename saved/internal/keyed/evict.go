@@ -14,7 +14,6 @@ import (
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/lock"
-	"github.com/vatwork/vatwork/vat"
 )
 
 // Evicting an object ends its actor. If callers still hold references, only its relay stays behind, parked in the slot.
@@ -159,7 +158,7 @@ func (x *slot) evict(o *object) {
 		return
 	}
 	if o.relay != nil {
-		o.relay.Hold().Release()
+		o.relay.Disconnect()
 	}
 	o.InterruptCallbacks()
 	e := &eviction{o}
@@ -193,13 +192,13 @@ func (e *eviction) finish() {
 // resumeLocked cancels an eviction, if there is one. The caller holds the slot's mutex.
 func (o *object) resumeLocked() {
 	if o.eviction != nil && o.relay != nil {
-		o.relay.Connect(o.Client())
+		o.relay.Connect(o.Ref)
 	}
 	o.eviction = nil
 }
 
 // parkLocked keeps the relay of an evicted object, which may be nil, while callers hold it. The caller holds mu.
-func (x *slot) parkLocked(id string, relay *vat.Relay) {
+func (x *slot) parkLocked(id string, relay relay) {
 	if relay != nil && !relay.IsUnused() {
 		x.parked[id] = relay
 	}
@@ -209,7 +208,7 @@ func (x *slot) parkLocked(id string, relay *vat.Relay) {
 }
 
 func (x *slot) pruneLocked() {
-	maps.DeleteFunc(x.parked, func(_ string, relay *vat.Relay) bool { return relay.IsUnused() })
+	maps.DeleteFunc(x.parked, func(_ string, relay relay) bool { return relay.IsUnused() })
 	x.pruneAt = len(x.parked) + len(x.parked)/4 + 8
 }
 
@@ -254,7 +253,7 @@ func (x *slot) withObject(ctx context.Context, k *activation.Kind, key string, f
 
 // unpark hosts an evicted object again, because calls wait at its relay. It does not block. Until those calls have begun,
 // the slot counts as busy, so that it doesn't move away from under them.
-func (x *slot) unpark(k *activation.Kind, key string, relay *vat.Relay) {
+func (x *slot) unpark(k *activation.Kind, key string, relay relay) {
 	x.Begin()
 	go func() {
 		isQueued := false

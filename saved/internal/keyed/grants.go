@@ -136,7 +136,7 @@ func (s *session) OpenGrant(ctx context.Context, encoded []byte, holderID string
 	if err != nil {
 		return ref.Ref{}, err
 	}
-	c, err := s.slot.grants.Open(ctx, token, holder, func(key string) (capnp.Client, error) { return s.slot.open(ctx, s.kind, key) })
+	c, err := s.slot.grants.Open(ctx, token, holder, func(key string) (capnp.Client, error) { return s.slot.openClient(ctx, s.kind, key) })
 	if err != nil {
 		return ref.Ref{}, err
 	}

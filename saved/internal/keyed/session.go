@@ -73,11 +73,9 @@ func (s *session) Open(ctx context.Context, key string) (ref.Ref, error) {
 	if err := route.CheckKey(key); err != nil {
 		return ref.Ref{}, err
 	}
-	c, err := s.slot.open(ctx, s.kind, key)
-	if err != nil {
-		return ref.Ref{}, err
-	}
-	return vat.FromClient[ref.Ref](s.slot.service.vat, c), nil
+	var result ref.Ref
+	err := s.slot.open(ctx, s.kind, key, func(r relay) { result = r.ResultRef() })
+	return result, err
 }
 
 // maxKeys is how many keys a caller gets at once.

@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/diskkey"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -18,7 +20,7 @@ import (
 )
 
 func messageKey(kind string, number uint64) string {
-	return string(binary.BigEndian.AppendUint64([]byte(diskkey.Outbox+kind+"/"), number))
+	return diskkey.Outbox + kind + "/" + string(binary.BigEndian.AppendUint64(make([]byte, 0, 8), number))
 }
 
 // reservedNumbers is how many message numbers one write reserves, so that the following ones need not store a counter.
@@ -118,6 +120,7 @@ func (o *Outbox) Append(w *commit.Write, from route.Address, all []Outgoing, enq
 	if err != nil {
 		return err
 	}
+	w.Entries = slices.Grow(w.Entries, len(added)+1)
 	for i, m := range added {
 		w.Entries = append(w.Entries, database.Entry{Key: messageKey(from.Kind, m.number), Value: all[i].Body})
 	}
@@ -174,6 +177,11 @@ func (o *Outbox) written(all []*message, err error) {
 			if m.state == unsure {
 				m.state = stored
 			}
+		}
+		if len(all) > storeapi.Slots { // Deliveries to one shard share its fence and its inbox's row if they start together.
+			slices.SortFunc(all, func(a, b *message) int {
+				return cmp.Or(a.pair.channel.to.Slot-b.pair.channel.to.Slot, cmp.Compare(a.number, b.number))
+			})
 		}
 		for _, m := range all {
 			if m.state == stored {

@@ -101,7 +101,7 @@ func (r *Recorder) Record(call capability.RecordedCall) error {
 }
 
 func (r *Recorder) encodeLocked(call capability.RecordedCall) (Outgoing, error) {
-	to, isDurable := route.AddressOf(call.Target)
+	to, isDurable := route.AddressOf(call)
 	metadata, key := splitKey(call.Metadata)
 	if key != call.Key && (key == "" || key == vat.Metadata(r.ctx)[capability.IdempotencyHeader]) {
 		// The program passes on all metadata of the sender's own call. That key doesn't make its messages duplicates.

@@ -1,6 +1,10 @@
 package route
 
-import "capnproto.org/go/capnp/v3"
+import (
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/capability"
+)
 
 // An Address identifies a durable object.
 type Address struct{ Kind, Key string }
@@ -10,14 +14,17 @@ func (a Address) String() string { return a.Kind + "/" + a.Key }
 // addressKey is the key of the Address in the metadata of a client from At.
 type addressKey struct{}
 
-// attachTo makes AddressOf return a for c and its copies. c may be null.
+// attachTo makes AddressOf return a for the calls on c and its copies.
 func (a Address) attachTo(c capnp.Client) {
 	withMetadata(c, func(md *capnp.Metadata) { md.Put(addressKey{}, a) })
 }
 
-// AddressOf returns the object that a client from At leads to. It reports false for other clients.
-func AddressOf(c capnp.Client) (a Address, ok bool) {
-	withMetadata(c, func(md *capnp.Metadata) {
+// AddressOf returns the object that a call is for. It reports false unless the call's reference is from At.
+func AddressOf(call capability.RecordedCall) (a Address, ok bool) {
+	if x, isLabeled := call.Label.(*reference); isLabeled && !x.isGrant {
+		return x.address(), true
+	}
+	withMetadata(call.Target, func(md *capnp.Metadata) {
 		value, _ := md.Get(addressKey{})
 		a, ok = value.(Address)
 	})

@@ -47,7 +47,7 @@ func (s *slot) withToken(ctx context.Context, onlyCallbacks bool) (context.Conte
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.references {
-		if ctx, isWaiting := x.drain.WithToken(ctx, onlyCallbacks); isWaiting {
+		if ctx, isWaiting := x.relay.Drain().WithToken(ctx, onlyCallbacks); isWaiting {
 			s.hasTokens.Store(true)
 			return ctx, true
 		}
@@ -60,26 +60,26 @@ func (s *slot) setBypass(session storeapi.Slot, isClosing bool) (objects []capnp
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bypass, s.isClosing = session, isClosing
-	for t, x := range s.references {
+	for _, x := range s.references {
 		switch {
 		case x.isLazy:
 		case session.IsValid():
-			s.connectBypass(t, x)
+			s.connectBypass(x)
 		default:
-			objects = append(objects, x.drain.Bypass(capnp.Client{}, false))
+			objects = append(objects, x.relay.Drain().Bypass(capnp.Client{}, false))
 		}
 	}
 	return objects
 }
 
 // connectBypass is like connect, for s.bypass. The caller holds mu.
-func (s *slot) connectBypass(t target, x *reference) {
+func (s *slot) connectBypass(x *reference) {
 	var object ref.Ref
 	if g := x.grant; g != nil {
 		object = s.bypass.OpenGrant(s.ctx, g.token, g.holder)
 	} else {
-		object = s.bypass.Open(s.ctx, t.key)
+		object = s.bypass.Open(s.ctx, x.key)
 	}
 	defer object.Release()
-	x.drain.Bypass(vat.ToClient(s.vat, object), s.isClosing).Release()
+	x.relay.Drain().Bypass(vat.ToClient(s.vat, object), s.isClosing).Release()
 }

@@ -28,27 +28,30 @@ func (s *slot) sweep() bool {
 
 func (s *slot) sweepLocked() {
 	s.added = 0
-	for t, x := range s.references {
+	for _, x := range s.references {
 		if !x.isUsed {
 			x.unkeep()
 		}
 		x.isUsed = false
-		s.forgetIfUnused(t, x)
+		s.forgetIfUnused(x)
 	}
 }
 
 // unkeep lets the reference end with its last holder. The caller holds the slot's mutex.
 func (x *reference) unkeep() {
-	x.kept.Release()
-	x.kept = capnp.Client{}
+	if x.isKept {
+		x.relay.Release()
+	}
+	x.client.Release()
+	x.client, x.isKept = capnp.Client{}, false
 }
 
 // forgetIfUnused removes a reference that nobody holds, and reports whether it has. The caller holds mu.
-func (s *slot) forgetIfUnused(t target, x *reference) bool {
+func (s *slot) forgetIfUnused(x *reference) bool {
 	if !x.relay.IsUnused() {
 		return false
 	}
-	delete(s.references, t)
+	delete(s.references, x.target)
 	s.disconnect(x)
 	return true
 }

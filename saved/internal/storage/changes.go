@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -17,8 +18,15 @@ func LastChanges(entries []database.Entry) []database.Entry {
 	if isStrict {
 		return entries
 	}
-	entries = slices.Clone(entries)
-	slices.Reverse(entries)
-	slices.SortStableFunc(entries, func(a, b database.Entry) int { return strings.Compare(a.Key, b.Key) })
-	return slices.CompactFunc(entries, func(a, b database.Entry) bool { return a.Key == b.Key })
+	order := make([]int32, len(entries)) // A stable sort would move the entries, with their pointers, many times.
+	for i := range order {
+		order[i] = int32(i)
+	}
+	slices.SortFunc(order, func(a, b int32) int { return cmp.Or(strings.Compare(entries[a].Key, entries[b].Key), int(b-a)) })
+	order = slices.CompactFunc(order, func(a, b int32) bool { return entries[a].Key == entries[b].Key })
+	last := make([]database.Entry, len(order))
+	for i, from := range order {
+		last[i] = entries[from]
+	}
+	return last
 }

@@ -16,7 +16,7 @@ func (e *Driver) IsInBubble() bool { return e.inBubble }
 func (e *Driver) Drop(x turns.Event) {
 	switch {
 	case !e.inBubble:
-		e.Loop.Post(x)
+		e.Loop.Later(x)
 	case !e.isClosed.Load():
 		e.Loop.Park(x)
 	}

@@ -35,10 +35,13 @@ func (c recordedCall) recordOrRefuse(err error) error {
 		return c.refuse(err)
 	}
 	call := capability.RecordedCall{
-		Target: c.to.Client(nil), Method: *c.method, Metadata: c.options.Metadata, Own: c.options.Metadata, Err: c.params.Err,
+		Label: c.to.label(), Method: *c.method, Metadata: c.options.Metadata, Own: c.options.Metadata, Err: c.params.Err,
 		HasResults: c.mode != posted && c.raw == nil,
 	}
-	defer call.Target.Release()
+	if call.Label == nil || c.to.e.Load().HasAroundSend {
+		call.Target = c.to.Client(nil)
+		defer call.Target.Release()
+	}
 	call.Key, _ = c.ctx.Value(capability.OutgoingKey{}).(string)
 	var e *Engine
 	if c.to != nil {
@@ -69,7 +72,7 @@ func (c recordedCall) record(e *Engine, recorder capability.Recorder, call capab
 	switch {
 	case c.raw != nil: // Its client has run them.
 	case e == nil || call.Err != nil || call.HasResults || call.HasReferences: // The recorder refuses it.
-	case e.HasAroundSend || c.to.isIntercepted:
+	case e.HasAroundSend || c.to.isIntercepted():
 		answer, release := call.Target.SendCall(callctx.WithoutStart(c.ctx), capnp.Send{
 			Method: call.Method, ArgsSize: c.root.Size(),
 			PlaceArgs: func(s capnp.Struct) error { return s.CopyFrom(c.root) },

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"slices"
 
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -66,7 +65,9 @@ type waiter struct {
 	of      *Ref
 	promise *graph.Reference // nil unless w waits; belongs to the loop
 	done    chan struct{}    // gets a value when err is set
+	failed  func(error)      // replaces done: see ReleaseWhenResolved
 	err     error
+	next    *waiter // in Ref.waiters
 }
 
 // Handle implements turns.Event.
@@ -82,7 +83,7 @@ func (w *waiter) check() {
 	end := graph.End(to)
 	if r, ok := end.(*graph.Reference); ok && r.State() != graph.AtContact {
 		if w.promise == nil {
-			w.of.waiters = append(w.of.waiters, w)
+			w.next, w.of.waiters = w.of.waiters, w
 		}
 		w.promise = r
 		r.Watch(w)
@@ -96,13 +97,39 @@ func (w *waiter) check() {
 	if promise, ok := w.of.destination().(*graph.Reference); ok && !promise.IsRefused {
 		err = fault.MayHaveRun(err) // A method may have run, and returned the result of a refused call.
 	}
-	w.err = err
-	w.done <- struct{}{}
+	w.report(err)
 }
 
+func (w *waiter) report(err error) {
+	if w.failed == nil {
+		w.err = err
+		w.done <- struct{}{}
+		return
+	}
+	if err != nil {
+		w.failed(err)
+	}
+	w.of.Release()
+}
+
+// end removes w from its reference's list, if it is there.
 func (w *waiter) end() {
-	w.promise = nil
-	w.of.waiters = slices.DeleteFunc(w.of.waiters, func(x *waiter) bool { return x == w })
+	for link := &w.of.waiters; w.promise != nil && *link != nil; link = &(*link).next {
+		if *link == w {
+			*link = w.next
+			break
+		}
+	}
+	w.promise, w.next = nil, nil
+}
+
+// ReleaseWhenResolved is like Resolve followed by Release, but runs in a turn, and doesn't wait. failed gets the error, if there is one.
+func (r *Ref) ReleaseWhenResolved(failed func(error)) {
+	if w := (&waiter{of: r, failed: failed}); r.err != nil {
+		w.report(r.err)
+	} else {
+		w.check()
+	}
 }
 
 // A promised is a reference that Resolve waits for.

@@ -55,7 +55,7 @@ func (r *Ref) settled(e *Engine) *binding {
 			r.local.Store(b)
 		}
 	}
-	if b == nil || b.e != e || r.detours.Load() != 0 || r.isReleased() || r.isIntercepted {
+	if b == nil || b.e != e || r.detours.Load() != 0 || r.isReleased() || r.isIntercepted() {
 		return nil
 	}
 	return b

@@ -55,11 +55,11 @@ func (t *Table) ReleaseOthers() {
 func (t *Table) bind(e *Engine) {
 	for i, r := range t.Refs {
 		if localize(e, t.Refs[i:i+1]); t.Refs[i] != r {
-			t.Refs[i].isOfMessage = true
+			t.Refs[i].state.Or(isOfMessage)
 		}
 		if own := r.own; own != nil && !r.e.CompareAndSwap(nil, e) && r.e.Load() != e { // The object serves several vats.
 			t.Refs[i] = own.ref()
-			t.Refs[i].isOfMessage = true
+			t.Refs[i].state.Or(isOfMessage)
 			t.Refs[i].e.Store(e)
 		}
 		t.Refs[i].enterLoop()
@@ -88,7 +88,7 @@ func passAll(e *Engine, refs []*Ref) []graph.Destination {
 	}
 	all := make([]graph.Destination, len(refs))
 	for i, r := range refs {
-		if all[i] = r.DestinationFor(e); r.isOfMessage {
+		if all[i] = r.DestinationFor(e); r.isOfMessage() {
 			r.Release()
 		}
 	}

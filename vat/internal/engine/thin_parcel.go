@@ -119,7 +119,7 @@ func (p *parcel) sendThin(to graph.Destination) bool {
 	}
 	caps := make([]graph.Destination, 0, rpc.MaxShortCaps)
 	for _, r := range p.passedRefs() {
-		if r.err != nil || r.isOfMessage {
+		if r.err != nil || r.isOfMessage() {
 			return false
 		}
 		caps = append(caps, r.destination())

@@ -6,9 +6,11 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A hook is the capnp.ClientHook of a client that leads into the vat.
@@ -44,6 +46,11 @@ func (a *Adapter) newClient(d graph.Destination) (c capnp.Client) {
 		c = newServerClient(h, object)
 	} else {
 		c = capnp.NewClient(h)
+	}
+	if o, isObject := d.(*session.Object); isObject {
+		if label, ok := o.Host.(capability.Label); ok {
+			label.AttachTo(c)
+		}
 	}
 	attach(d, c.WeakRef())
 	return c

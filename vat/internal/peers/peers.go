@@ -159,6 +159,9 @@ func (ps *Peers) PeerOf(s *session.Session) (id rpc.VatID, name string) {
 	if s == nil {
 		return ps.self, ""
 	}
+	if c := connOf(s); c != nil {
+		return s.Peer(), c.hello.Name
+	}
 	ps.loop.Run(func() {
 		if p := peerOf(s); p != nil {
 			name = p.hello.Name

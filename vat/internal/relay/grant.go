@@ -21,7 +21,7 @@ func (x *Relay) guardGrant(m *session.Membrane, g *capability.Grant) {
 			return err
 		}
 		x.table.guards.DropClients(c)
-		if c.Object == x.object {
+		if c.Object == x.source.Object {
 			return nil
 		}
 		if err := g.CheckGate(isCallback); err != nil {

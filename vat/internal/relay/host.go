@@ -8,7 +8,6 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability"
-	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/batch"
@@ -35,10 +34,8 @@ var (
 	_ engine.NamedRelay = (*relayHost)(nil)
 )
 
-type actorFront = dormant.Front[*actors.Host] // embedded under an unexported name
-
 // isFront reports whether the relay stands for a durable object.
-func (x *relayHost) isFront() bool { return dormant.ActorBehind(&x.actorFront) != nil }
+func (x *relayHost) isFront() bool { return x.actor != nil }
 
 // DurableActorAt returns the actor of the durable object whose relay r leads to. It is nil if the object is evicted.
 func DurableActorAt(r *engine.Ref) (h *actors.Host, isDurable bool) {
@@ -46,7 +43,7 @@ func DurableActorAt(r *engine.Ref) (h *actors.Host, isDurable bool) {
 	if x == nil || !x.isFront() {
 		return nil, false
 	}
-	return dormant.ActorBehind(&x.actorFront)(), true
+	return x.actor(), true
 }
 
 // Deliver implements driver.Host.
@@ -109,14 +106,14 @@ func (x *Relay) openSwitch() {
 	}
 	answer := x.cfg.Answer
 	s := &engine.Switch{Pass: session.Pass{To: x.to, Takes: func(id uint64) bool { return capability.BuiltinOf(id) == capability.NotBuiltin && answer[id] == nil }}}
-	x.object.Pass = &s.Pass
+	x.source.Object.Pass = &s.Pass
 	x.current.Store(s)
 }
 
 // closeSwitch is called in a turn, before x.to changes.
 func (x *Relay) closeSwitch() {
 	x.table.local.NoteRelayChange()
-	x.object.Pass = nil
+	x.source.Object.Pass = nil
 	x.current.Swap(nil).Close()
 }
 
@@ -239,7 +236,7 @@ func (h *relayHost) Forwards(isSending bool) flow.Forwarding {
 	case h.err != nil:
 	case f.Distributes:
 		f.Group = h.group
-	case isSending && !h.isReleased:
+	case isSending && !(*Relay)(h).isReleased():
 		f.To = (*Relay)(h).destination()
 	case h.to != nil && !session.IsLost(h.to):
 		f.To = h.to
@@ -274,7 +271,7 @@ func (h *relayHost) AwaitHost(cancel <-chan struct{}) (to graph.Destination) {
 				x.changed.CompareAndSwap(nil, new(make(chan struct{})))
 				changed = x.changed.Load()
 			}
-			if to == nil && x.err == nil && !x.isReleased {
+			if to == nil && x.err == nil && !x.isReleased() {
 				to = x.destination().Hold()
 			}
 			isWaiting, isMissing = x.next != nil && x.to == to, h.lacksHost()
@@ -294,6 +291,13 @@ func (h *relayHost) AwaitHost(cancel <-chan struct{}) (to graph.Destination) {
 	}
 }
 
+// AttachTo implements capability.Label.
+func (h *relayHost) AttachTo(c capnp.Client) {
+	if label := h.source.Label; label != nil {
+		label.AttachTo(c)
+	}
+}
+
 // About implements driver.Known.
 func (h *relayHost) About() (own any, first capnp.Method) { return h, first }
 
@@ -308,10 +312,9 @@ func (h *relayHost) Waits() error {
 // Unused implements driver.Host.
 func (h *relayHost) Unused(o *session.Object) turns.Task {
 	x := (*Relay)(h)
-	if o.IsUsed() || x.isReleased {
+	if o.IsUsed() || !x.retains.CompareAndSwap(0, released) {
 		return nil
 	}
-	x.isReleased = true
 	if promise := x.to; x.next != nil && promise != nil { // Only waiting calls still need it.
 		x.to = nil
 		promise.Release()
@@ -325,14 +328,15 @@ func (h *relayHost) Unused(o *session.Object) turns.Task {
 
 // checkUnused closes the channel of Unused if nothing refers to the relay and no call waits. It runs in a turn.
 func (x *Relay) checkUnused() {
-	if x.isReleased && x.promises == 0 {
+	if x.isReleased() && x.promises == 0 {
 		delete(x.table.relays, x)
-		delete(x.table.names, x)
-		x.endUse()
+		if unused := x.unused.Swap(&closedChannel); unused != nil && unused != &closedChannel {
+			close(*unused)
+		}
 	}
 }
 
 // DescribeMailbox implements session.MailboxHost.
 func (h *relayHost) DescribeMailbox(isIndirect bool) *rpc.Mailbox {
-	return flow.DescribeMailbox(h.object, isIndirect || !h.isFront()) // A durable object's relay is its own capability.
+	return flow.DescribeMailbox(h.source.Object, isIndirect || !h.isFront()) // A durable object's relay is its own capability.
 }

@@ -7,6 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/flow"
@@ -25,23 +26,29 @@ type Relay struct {
 	current  atomic.Pointer[engine.Switch] // while calls go to the object unchecked, and otherwise nil; set in turns
 	onToken  func()                        // see stop.Relay; nil for most relays
 	onCall   func()                        // the same
-	actorFront
+	actor    func() *actors.Host           // see relays.Config; nil unless the relay stands for a durable object at its host
 
-	inUse  context.Context // see Unused. Unlike a channel, it takes little memory until somebody waits
-	endUse context.CancelFunc
+	source   engine.Source
+	unused   atomic.Pointer[chan struct{}] // see Unused; nil until somebody asks for it, or it is closed
+	retains  atomic.Int32                  // calls of Retain whose events are still queued, or released
+	isShared atomic.Bool                   // A reference to the relay has been created.
 
 	// These belong to the loop:
-	object     *session.Object
+	name       string            // under which EachNamed reports the relay, or ""
 	to         graph.Destination // held; nil if there is no object, and no call waits
 	next       *gocapnp.Promise  // the promise that to refers to while calls wait for Connect; otherwise nil
 	group      *flow.Group       // see SetGroup; usually nil
 	bypass     graph.Destination // held; see stop.Relay; usually nil
 	isFiltered bool              // only callbacks take the bypass
 	promises   int               // that calls may still wait on
-	isReleased bool              // nothing refers to the relay any more
 	err        error             // of End; nil before
 	ended      chan struct{}     // closed by End; nil unless somebody has watched the relay before
 }
+
+// released is the final value of Relay.retains. It is set in a turn, when nothing refers to the relay anymore.
+const released = -1
+
+func (x *Relay) isReleased() bool { return x.retains.Load() == released }
 
 // Config has the same fields as vat.RelayConfig, which documents them.
 type Config struct {
@@ -57,9 +64,10 @@ type Config struct {
 
 // Client implements vat.Relay.Client.
 func (x *Relay) Client() (c capnp.Client) {
+	x.isShared.Store(true)
 	x.table.local.Loop.Run(func() {
-		if x.object.IsUsed() && !x.isReleased {
-			c = x.table.local.Client(x.object.Hold())
+		if x.source.Object.IsUsed() && !x.isReleased() {
+			c = x.table.local.Client(x.source.Object.Hold())
 		}
 	})
 	return c
@@ -69,41 +77,55 @@ func (x *Relay) Client() (c capnp.Client) {
 func (x *Relay) Connect(c capnp.Client) {
 	to := x.table.local.Find(c)
 	c.Release()
-	x.change(func() {
-		last, next := x.to, x.next
-		x.to, x.next = nil, nil
-		if next != nil { // Calls that wait come first: no other call is delivered before the end of the turn.
-			next.Resolve(to.Hold())
-		}
-		if x.err != nil || to == session.Null {
-			to.Release()
-		} else {
-			x.to = to
-			x.openSwitch()
-		}
-		if last != nil {
-			last.Release()
-		}
-	})
+	x.change(func() { x.connect(to) })
+}
+
+// connect is Connect in a turn. It takes ownership of to.
+func (x *Relay) connect(to graph.Destination) {
+	last, next := x.to, x.next
+	x.to, x.next = nil, nil
+	if next != nil { // Calls that wait come first: no other call is delivered before the end of the turn.
+		next.Resolve(to.Hold())
+	}
+	if x.err != nil || to == session.Null {
+		to.Release()
+	} else {
+		x.to = to
+		x.openSwitch()
+	}
+	if last != nil {
+		last.Release()
+	}
 }
 
 // Hold implements vat.Relay.Hold.
 func (x *Relay) Hold() (to capnp.Client) {
 	x.change(func() {
-		if x.next == nil && x.to != nil {
-			to, x.to = x.table.local.Client(x.to), nil
+		if d := x.disconnect(); d != nil {
+			to = x.table.local.Client(d)
 		}
 	})
+	return to
+}
+
+// disconnect is Hold in a turn. It returns the previous object or nil, and the caller must release that.
+func (x *Relay) disconnect() (to graph.Destination) {
+	if x.next == nil {
+		to, x.to = x.to, nil
+	}
 	return to
 }
 
 // change runs f in a turn, after all earlier calls have been forwarded.
 func (x *Relay) change(f func()) {
 	x.current.Load().CloseAndWait()
+	var late *engine.Switch // A queued event may open one meanwhile.
 	x.table.local.Loop.RunAfter(func() {
+		late = x.current.Load()
 		x.closeSwitch()
 		f()
 	})
+	late.CloseAndWait()
 	x.notify()
 }
 
@@ -116,7 +138,11 @@ func (x *Relay) notify() {
 
 // Explain implements vat.Relay.Explain.
 func (x *Relay) Explain(why error) {
-	x.why.Store(&why)
+	if why == nil {
+		x.why.Store(nil)
+	} else {
+		x.why.Store(new(why))
+	}
 	x.notify()
 }
 
@@ -129,7 +155,7 @@ func (x *Relay) End(err error) {
 		}
 		to, next := x.to, x.next
 		x.to, x.next, x.err = nil, nil, err
-		delete(x.table.names, x)
+		x.name = ""
 		if x.ended != nil {
 			close(x.ended)
 		}
@@ -158,7 +184,16 @@ func (x *Relay) AwaitCanceled(ctx context.Context) error {
 }
 
 // Unused implements vat.Relay.Unused.
-func (x *Relay) Unused() <-chan struct{} { return x.inUse.Done() }
+func (x *Relay) Unused() <-chan struct{} {
+	if x.unused.Load() == nil {
+		x.unused.CompareAndSwap(nil, new(make(chan struct{})))
+	}
+	return *x.unused.Load()
+}
+
+var closedChannel = make(chan struct{})
+
+func init() { close(closedChannel) }
 
 // IsUnused implements vat.Relay.IsUnused.
-func (x *Relay) IsUnused() bool { return x.inUse.Err() != nil }
+func (x *Relay) IsUnused() bool { return x.unused.Load() == &closedChannel }

@@ -9,7 +9,7 @@ import (
 
 // Report implements the deprecated vat.Relay.Report.
 func (x *Relay) Report(name string) {
-	x.table.local.Loop.Run(func() { x.table.names[x] = name })
+	x.table.local.Loop.Run(func() { x.name = name })
 }
 
 // HoldWhenLost implements the deprecated vat.Relay.HoldWhenLost.

@@ -23,40 +23,38 @@ type Table struct {
 	guards *narrow.Table
 	closed context.Context // done when the vat closes
 
-	// These belong to the loop:
-	relays map[*Relay]struct{} // in use
-	names  map[*Relay]string   // of the relays that EachNamed reports
+	relays map[*Relay]struct{} // in use; belongs to the loop
 }
 
 // Init prepares t for use. It isn't a constructor, because core and stop are created with methods of t as hooks.
 func (t *Table) Init(closed context.Context, core *session.Core, local *gocapnp.Adapter, stop *shutdown.Sequence, guards *narrow.Table) {
-	*t = Table{
-		core: core, local: local, stop: stop, guards: guards, closed: closed,
-		relays: map[*Relay]struct{}{}, names: map[*Relay]string{},
-	}
+	*t = Table{core: core, local: local, stop: stop, guards: guards, closed: closed, relays: map[*Relay]struct{}{}}
 }
 
 // New adds a relay. The caller must release the client.
-func (t *Table) New(cfg Config) (capnp.Client, *Relay) {
-	x := &Relay{table: t, cfg: cfg}
-	x.inUse, x.endUse = context.WithCancel(context.Background())
-	if cfg.Context != nil || len(cfg.Only) > 0 {
+func (t *Table) New(cfg Config) (c capnp.Client, x *Relay) {
+	x = &Relay{cfg: cfg, name: cfg.Name}
+	t.add(x)
+	t.local.Loop.Run(func() { c = t.local.Client(x.source.Object) })
+	return c, x
+}
+
+// add completes a new relay. The caller owns a hold on its object.
+func (t *Table) add(x *Relay) {
+	x.table, x.source.Object = t, t.core.NewObject((*relayHost)(x))
+	if x.cfg.Context != nil || len(x.cfg.Only) > 0 {
 		x.membrane = x.newMembrane()
 	}
-	var c capnp.Client
-	t.local.Loop.Run(func() {
-		x.object = t.core.NewObject((*relayHost)(x))
-		c = t.local.Client(x.object)
-		t.relays[x] = struct{}{}
-		if cfg.Name != "" {
-			t.names[x] = cfg.Name
-		}
-	})
+	t.local.Loop.Later((*adding)(x))
 	if t.closed.Err() != nil { // Close may have run before x was added.
 		x.End(rpc.ErrClosed)
 	}
-	return c, x
 }
+
+// adding is a relay's first event.
+type adding Relay
+
+func (x *adding) Handle() { x.table.relays[(*Relay)(x)] = struct{}{} }
 
 // Close ends all relays with the vat.
 func (t *Table) Close() {
@@ -69,12 +67,15 @@ func (t *Table) Close() {
 
 // EachNamed calls f for each relay with a name, with the number of its waiting calls and their reason. It runs in a turn.
 func (t *Table) EachNamed(f func(name string, calls int, why error)) {
-	for x, name := range t.names {
+	for x := range t.relays {
+		if x.name == "" {
+			continue
+		}
 		calls := 0
 		if x.next != nil {
 			calls = x.next.Waiting()
 		}
-		f(name, calls, (*relayHost)(x).Waits())
+		f(x.name, calls, (*relayHost)(x).Waits())
 	}
 }
 

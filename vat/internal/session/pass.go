@@ -1,6 +1,8 @@
 package session
 
 import (
+	"cmp"
+
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -27,6 +29,19 @@ func (o *Object) mayPass(call *Call) bool {
 	}
 	_, staysHere := graph.End(o.Pass.To).(*Object)
 	return staysHere || call.From == nil && call.Results.answer == nil && call.Results.crossing() == nil
+}
+
+// beyondPasses follows the objects that would pass a call of m on, and returns where the call would arrive, and with which route.
+func beyondPasses(dest graph.Destination, m rpc.Method, route uint32) (graph.Destination, uint32) {
+	dest = graph.End(dest)
+	for range MaxRelays {
+		o, isObject := dest.(*Object)
+		if !isObject || o.Pass == nil || !o.passes(m) {
+			break
+		}
+		dest, route = graph.End(o.Pass.To), cmp.Or(o.Route, route)
+	}
+	return dest, route
 }
 
 // HostBeyond is like HostOf, but follows objects with a Pass.

@@ -1,8 +1,6 @@
 package session
 
 import (
-	"cmp"
-
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -60,14 +58,7 @@ func TakesBundles(dest graph.Destination) bool {
 // Send sends the messages of x to dest, and sets its other fields. It borrows caps. Work.Succeeded lists owner if the question
 // stays thin. Send reports false, and has no effect, if the messages need an ordinary call.
 func (q *ThinQuestion) Send(owner Thin, dest graph.Destination, x *rpc.Short, caller *rpc.CallContext, caps []graph.Destination) bool {
-	dest = graph.End(dest)
-	for range MaxRelays {
-		o, isObject := dest.(*Object)
-		if !isObject || o.Pass == nil || !o.passes(x.Method()) {
-			break
-		}
-		dest, x.Route = graph.End(o.Pass.To), cmp.Or(o.Route, x.Route)
-	}
+	dest, x.Route = beyondPasses(dest, x.Method(), x.Route)
 	if !TakesBundles(dest) {
 		return false
 	}
@@ -158,8 +149,12 @@ func (s *Session) receiveThin(x *rpc.Short, bundle *rpc.Message) bool {
 	if bundle.Bundling != rpc.RegularBundle || export == nil || export.revoked != nil || export.proxied != 0 || !s.allowsThin() {
 		return false
 	}
-	o, isObject := export.target.to.(*Object)
-	if !isObject || method.Ordinal == cycleOrdinal {
+	if _, isObject := export.target.to.(*Object); !isObject || method.Ordinal == cycleOrdinal {
+		return false
+	}
+	dest, route := beyondPasses(export.target.to, method, x.Route)
+	o, isObject := dest.(*Object)
+	if !isObject {
 		return false
 	}
 	host, isThinHost := o.Host.(ThinHost)
@@ -167,7 +162,7 @@ func (s *Session) receiveThin(x *rpc.Short, bundle *rpc.Message) bool {
 	if !isThinHost || !host.TakesThin(method) || !s.isWithinLimits(x, bytes) || !s.share.Take(bytes) {
 		return false
 	}
-	a := ThinAnswer{From: s, object: o, id: x.ID, bytes: uint32(bytes), Route: x.Route, mayForward: bundle.AllowThirdPartyTailCall}
+	a := ThinAnswer{From: s, object: o, id: x.ID, bytes: uint32(bytes), Route: route, mayForward: bundle.AllowThirdPartyTailCall}
 	c := a.charge()
 	c.begin()
 	s.callsReceived++

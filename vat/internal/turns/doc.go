@@ -13,6 +13,7 @@
 //	RunAfter       is Run for an event that must not overtake earlier calls on their way to local objects
 //	Post           runs no turn or task on this goroutine, which may hold a lock
 //	Add, RunAdded  are the halves of Do, to release something in between
+//	Later          waits for the next event or tick, for bookkeeping
 //	Park           wakes nobody, for the garbage collector
 //
 // # Batches

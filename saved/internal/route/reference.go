@@ -1,0 +1,176 @@
+package route
+
+import (
+	"math/rand/v2"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/capability/relays"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// A target is where a reference leads.
+type target struct {
+	key     string // of the object; or the token and the holder of a grant
+	isGrant bool
+}
+
+// A reference is a reconnecting reference to an object. All results of At for one key share it, so their calls stay in order.
+type reference struct {
+	target
+	slot  *slot
+	grant *grant // usually nil
+	relay relays.Relay[ref.Ref]
+
+	// The slot's mutex guards these.
+	client capnp.Client // cached by clientAt while isKept is true
+	isKept bool         // The slot retains the relay for the next call of At: see sweep.
+	isUsed bool         // since the last sweep
+
+	// isLazy is true for a reference that was made for a message, and hasn't been called. It needs no connection.
+	isLazy bool
+}
+
+// AttachTo implements capability.Label.
+func (x *reference) AttachTo(c capnp.Client) {
+	if x.isGrant {
+		markProbed(c)
+	} else {
+		x.address().attachTo(c)
+	}
+}
+
+func (x *reference) address() Address { return Address{x.slot.name, x.key} }
+
+// refAt returns a reference to the object with a key, or null if the vat has closed.
+func (s *slot) refAt(key string) ref.Ref {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return ref.Ref{}
+	}
+	return s.keepLocked(target{key: key}, nil).relay.Ref()
+}
+
+// clientAt returns a client for a target. g is nil unless that is a grant.
+func (s *slot) clientAt(t target, g *grant) capnp.Client {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return capnp.ErrorClient(vat.ErrClosed)
+	}
+	x := s.keepLocked(t, g)
+	if !x.client.IsValid() {
+		x.client = x.relay.Client()
+	}
+	return x.client.AddRef()
+}
+
+// keepLocked finds or creates the reference to a target, and retains its relay.
+func (s *slot) keepLocked(t target, g *grant) *reference {
+	x := s.references[t]
+	if x != nil && !x.isKept && !x.relay.Retain() {
+		s.disconnect(x) // Nobody uses the old relay anymore, but it still refers to the object.
+		x = nil
+	}
+	if x == nil {
+		x = s.addLocked(t, g)
+	} else if x.isLazy && !s.isRecording() {
+		s.wakeLocked(x)
+	}
+	x.isKept, x.isUsed = true, true
+	return x
+}
+
+// addLocked creates a reference with a retained relay.
+func (s *slot) addLocked(t target, g *grant) *reference {
+	s.added++
+	if s.added > max(sweepEvery, len(s.references)/8) {
+		s.sweepLocked()
+	}
+	if s.called == nil {
+		s.called = make(chan struct{}, 1)
+		s.onCall, s.onToken = func() { lock.Signal(s.called) }, func() { s.hasTokens.Store(true) }
+	}
+	x := &reference{target: t, slot: s, grant: g, isLazy: s.isRecording()}
+	config := relays.Config{HoldWhenLost: true, ReportAs: s.group, Label: x}
+	if x.isLazy {
+		config.OnWait = func() { go s.wake(x) }
+	}
+	x.relay = relays.New(s.vat, config)
+	x.relay.Drain().OnCall(s.onCall)
+	x.relay.Drain().OnToken(s.onToken)
+	x.relay.Explain(s.reason(s.why))
+	s.references[t] = x
+	if !x.isLazy {
+		s.wakeLocked(x)
+	}
+	if !s.isRunning {
+		s.isRunning = true
+		go s.run()
+	}
+	return x
+}
+
+// wake connects a lazy reference, because a call waits for that.
+func (s *slot) wake(x *reference) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if x.isLazy && s.references[x.target] == x {
+		s.wakeLocked(x)
+	}
+}
+
+// wakeLocked connects a reference to the current session, if there is one, and to later ones.
+func (s *slot) wakeLocked(x *reference) {
+	x.isLazy = false
+	if s.session.IsValid() {
+		s.connect(x)
+	} else if s.bypass.IsValid() {
+		s.connectBypass(x)
+	}
+}
+
+// connect sends the calls of a reference to the object. The first calls are pipelined on the request for the object. The caller holds mu.
+func (s *slot) connect(x *reference) {
+	if x.grant != nil {
+		s.connectGrant(x)
+		return
+	}
+	session := s.session
+	x.relay.ConnectResult(session.Open(s.ctx, x.key), session.Ref, func(err error) {
+		if exc.IsType(err, exc.Overloaded) {
+			go s.reconnect(x, session)
+		}
+	})
+}
+
+// reconnect asks for the object again after an overload. Otherwise calls would fail for the rest of the session.
+func (s *slot) reconnect(x *reference, session storeapi.Slot) {
+	if !clock.Sleep(s.ctx, lastPause/2+rand.N(lastPause)) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.session == session && s.references[x.target] == x {
+		x.relay.Disconnect()
+		s.connect(x)
+	}
+}
+
+// disconnect releases the object of a reference that nobody uses. The caller holds mu.
+func (s *slot) disconnect(x *reference) {
+	if x.isLazy {
+		return
+	}
+	x.grant.unfollow()
+	x.relay.Disconnect()
+	if s.bypass.IsValid() {
+		x.relay.Drain().Bypass(capnp.Client{}, false).Release()
+	}
+}

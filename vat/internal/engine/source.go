@@ -1,0 +1,88 @@
+package engine
+
+import (
+	"runtime"
+	"sync/atomic"
+
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/vat/internal/collector"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// This file converts between references and destinations for a relay, without waiting for a turn.
+
+// A Source creates the references to a relay.
+type Source struct {
+	Object *session.Object
+	Label  capability.Label // may be nil
+
+	host atomic.Pointer[session.Session] // the first value of Ref.host
+}
+
+// ExpectHostOf records that the relay's calls probably go to the same vat as those on r.
+func (s *Source) ExpectHostOf(r *Ref) { s.host.Store(r.host.Load()) }
+
+// NewRef returns a new reference. Its hold on the relay is a queued event, so the caller's own hold must end with a later one.
+// If isResult is true, the first message that passes the reference releases it.
+//
+// Package collector doesn't count the reference. Programs drop one with each call, so the count would force a full collection every
+// few thousand calls, whatever the size of the heap. Each session's Gauge still keeps dropped references from filling its tables.
+func (s *Source) NewRef(e *Engine, isResult bool) *Ref {
+	r, host := &Ref{source: s, to: s.Object}, s.host.Load()
+	r.e.Store(e)
+	r.state.Store(isInLoop | isTracked)
+	if isResult {
+		r.state.Or(isOfMessage)
+	} else {
+		collector.Suspect()
+	}
+	r.setHost(host, host != nil)
+	runtime.SetFinalizer(r, (*Ref).finalize)
+	e.Loop.Later((*sourceHeld)(s))
+	return r
+}
+
+// sourceHeld is the event that a Source has created a reference.
+type sourceHeld Source
+
+func (s *sourceHeld) Handle() {
+	host, _ := session.HostBeyond(s.Object.Hold())
+	s.host.Store(host)
+}
+
+// label returns the label of the relay that has created r, or nil. r may be null.
+func (r *Ref) label() capability.Label {
+	if r == nil || r.source == nil || r.isReleased() {
+		return nil
+	}
+	return r.source.Label
+}
+
+// A Loan carries a reference's object into an event. The reference may be released as soon as that event is queued.
+type Loan struct {
+	ref *Ref
+	own *object // held; replaces ref if that is the object's own, which then needs no finalizer
+}
+
+// Lend returns a loan, which must be taken exactly once. r must not be null, or lead through another vat.
+func (r *Ref) Lend() Loan {
+	if o := r.own; o != nil && !r.isReleased() {
+		if o.box.Hold() {
+			return Loan{own: o}
+		}
+		o.box.Release()
+	}
+	r.enterLoop()
+	return Loan{ref: r}
+}
+
+// Take returns the destination, in a turn of e. The caller must release it.
+func (l Loan) Take(e *Engine) graph.Destination {
+	if l.own == nil {
+		return l.ref.DestinationFor(e)
+	}
+	d := l.own.in(e)
+	l.own.box.Release() // d has a hold, too, so the object doesn't close within the turn.
+	return d
+}
