@@ -27,8 +27,9 @@ func (r *Ref) Resolve(ctx context.Context) error {
 	}
 	e, w := r.engineFor(ctx), &waiter{of: r, done: make(chan struct{}, 1)}
 	r.enterLoop()
-	e.Loop.Do(w)
+	e.Loop.Callers.Do(w)
 	if awaitPromise(ctx, r, w.done) {
+		w.resume()
 		if w.err == nil || !isPastDeadline(ctx) || ctx.Done() == nil {
 			return w.err
 		}
@@ -39,6 +40,7 @@ func (r *Ref) Resolve(ctx context.Context) error {
 			w.promise.Unwatch(w)
 			w.end()
 		}
+		w.resume() // The promise may have resolved as the context ended.
 	}))
 	return fault.CallerError(ctx)
 }
@@ -68,6 +70,7 @@ type waiter struct {
 	failed  func(error)      // replaces done: see ReleaseWhenResolved
 	err     error
 	next    *waiter // in Ref.waiters
+	isWoken bool    // The loop counts the caller: see turns.Callers.
 }
 
 // Handle implements turns.Event.
@@ -102,14 +105,32 @@ func (w *waiter) check() {
 
 func (w *waiter) report(err error) {
 	if w.failed == nil {
-		w.err = err
-		w.done <- struct{}{}
+		w.wake(err)
 		return
 	}
 	if err != nil {
 		w.failed(err)
 	}
 	w.of.Release()
+}
+
+// wake lets Resolve return. Its caller is about to call the object, so it joins the batch of those who are woken with it.
+func (w *waiter) wake(err error) {
+	if host := session.HostOf(w.of.destination()); host != nil {
+		w.of.setHost(host, false)
+		w.isWoken = true
+		w.of.e.Load().Loop.Callers.Woke()
+	}
+	w.err = err
+	w.done <- struct{}{}
+}
+
+// resume tells the loop that the caller no longer waits to run. It is idempotent.
+func (w *waiter) resume() {
+	if w.isWoken {
+		w.isWoken = false
+		w.of.e.Load().Loop.Callers.Resumed()
+	}
 }
 
 // end removes w from its reference's list, if it is there.
