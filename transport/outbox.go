@@ -242,7 +242,9 @@ func (o *outbox) recoverLocked() {
 // written keeps the memory of the frames of batch that were written, and returns the others, which are rest, to the queue.
 func (o *outbox) written(batch, rest [][]byte) {
 	done := len(batch) - len(rest)
-	batch = batch[:done:done]
+	if len(rest) > 0 { // It shares the memory of batch.
+		batch = batch[:done:done]
+	}
 	o.uncount(batch)
 	for i, frame := range batch {
 		if !o.endOwned(frame) {

@@ -29,7 +29,9 @@ type lendable interface {
 	SetReadDeadline(time.Time) error
 	newBell() (bell, error)
 	// hold makes reads fail with os.ErrDeadlineExceeded, until it is called with false.
-	hold(isHeld bool)
+	hold(isHeld bool) (wasHeld bool)
+	// lastRead returns how many bytes the latest read from the network has brought.
+	lastRead() int
 }
 
 // A bell wakes a goroutine when bytes arrive at a socket, but only while it is set.

@@ -20,8 +20,9 @@ import (
 // could use the processor, and no garbage collection could begin. One goroutine at a time may read, and one may write.
 type fastSocket struct {
 	Socket
-	in, out transfer
-	isHeld  bool // see hold
+	in, out   transfer
+	isHeld    bool // see hold
+	lastBytes int  // see lastRead
 }
 
 // A transfer is one direction of a fastSocket. It has the arguments and results of the current system call.
@@ -75,17 +76,25 @@ func (t *transfer) once(fd uintptr) (done bool) {
 }
 
 // hold implements lendable.
-func (q *fastSocket) hold(isHeld bool) { q.isHeld = isHeld }
+func (q *fastSocket) hold(isHeld bool) (wasHeld bool) {
+	wasHeld, q.isHeld = q.isHeld, isHeld
+	return wasHeld
+}
+
+// lastRead implements lendable.
+func (q *fastSocket) lastRead() int { return q.lastBytes }
 
 // Read implements net.Conn.
-func (q *fastSocket) Read(p []byte) (int, error) {
+func (q *fastSocket) Read(p []byte) (n int, err error) {
 	if q.isHeld {
 		return 0, os.ErrDeadlineExceeded
 	}
 	if len(p) == 0 || len(p) > MaxBytes {
-		return q.Socket.Read(p)
+		q.lastBytes, err = q.Socket.Read(p)
+		return q.lastBytes, err
 	}
-	n, err := q.move(&q.in, p, q.in.try)
+	n, err = q.move(&q.in, p, q.in.try)
+	q.lastBytes = n
 	hasRead()
 	if n == 0 && err == nil {
 		err = io.EOF

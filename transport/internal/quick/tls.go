@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"os"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 type TLS struct {
 	*tls.Conn
 	records records
+	sock    lendable // nil if the socket can't be held
 
 	mu      sync.Mutex // held while a method writes
 	ahead   int        // bytes at the beginning of the next write whose records are in the queue already
@@ -38,7 +40,31 @@ func NewTLS(conn *tls.Conn, sock io.Writer) (c *TLS, below io.Writer) {
 		return nil, sock
 	}
 	c = &TLS{Conn: conn, records: records{try: try.TryWrite, write: sock.Write}}
+	c.sock, _ = sock.(lendable)
 	return c, &c.records
+}
+
+// recordOverhead is how many bytes TLS 1.3 adds to a record.
+const recordOverhead = 22
+
+// Read implements net.Conn. crypto/tls returns one record at a time, even if one system call has brought several. Then each of the
+// peer's writes would get its own answer, and batches that have split could never merge again. So Read adds the other records.
+func (c *TLS) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err != nil || c.sock == nil || c.sock.lastRead() <= n+recordOverhead {
+		return n, err
+	}
+	wasHeld := c.sock.hold(true)
+	defer c.sock.hold(wasHeld)
+	for n < len(p) && err == nil {
+		var more int
+		more, err = c.Conn.Read(p[n:])
+		n += more
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) { // No complete record is left.
+		err = nil
+	}
+	return n, err
 }
 
 // Write implements net.Conn.

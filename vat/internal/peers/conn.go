@@ -77,7 +77,7 @@ const (
 	quiet load = iota // no call, and the peer has nothing to call
 	lone              // one call of this vat, and the peer has nothing to call
 	usual             // anything between lone and busy
-	busy              // several calls, so others are likely to have more to write
+	busy              // several calls or handoffs, so others are likely to have more to write
 )
 
 // updateLoad publishes the load of the session to goroutines outside the loop. It is called in a turn, or between turns.
@@ -86,7 +86,7 @@ func (c *conn) updateLoad() {
 	sent, received := c.peer.session.OpenCalls()
 	now := quiet
 	switch {
-	case sent+received > 1:
+	case sent+received > 1, c.peer.session.OpenAccepts() > 1:
 		now = busy
 	case counts.Answers+counts.Exports+counts.Embargoes > 0:
 		now = usual

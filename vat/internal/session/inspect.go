@@ -50,6 +50,9 @@ func NextHostOf(dest graph.Destination) *Session {
 // object don't count.
 func (s *Session) OpenCalls() (sent, received int) { return s.awaited, s.calls - s.watches }
 
+// OpenAccepts returns how many Accepts the peer has yet to answer.
+func (s *Session) OpenAccepts() int { return s.openAccepts }
+
 // IsLost reports whether messages to dest fail as disconnected, without being sent.
 func IsLost(dest graph.Destination) bool {
 	last := graph.End(dest)
