@@ -38,7 +38,11 @@ func (l *lazyInstance) Activate(caller, ctx context.Context) (lazy.Activation, e
 			return nil, lazy.ErrDeactivated
 		case h.state == dormant:
 			h.state = starting
+			queue, isOfVat := h.queue.(vatQueue)
 			h.mu.Unlock()
+			if isOfVat { // Otherwise a connection's calls would load their objects one after the other.
+				queue.LeaveReader()
+			}
 			return l.construct(ctx, lazy.ConfigOf(h).Open)
 		}
 		ready := h.readyLocked() // An interceptor has called Go, so another method got here first.

@@ -67,7 +67,6 @@ func NewKind[S any, R ~capnp.StructKind](name string, methods func([]server.Meth
 
 func newKind[S, R any](name string, methods func([]server.Method, S) []server.Method, open func(context.Context, R) (S, error), form recipeForm[R]) *Kind[R] {
 	var none S
-	described := methods(nil, none)
 	blank, _ := form.blank() // Kind.Blank reports an error.
 	start := func(ctx context.Context, message []byte) (*activation.Server, error) {
 		recipe, err := form.read(message)
@@ -82,13 +81,14 @@ func newKind[S, R any](name string, methods func([]server.Method, S) []server.Me
 			return nil, err
 		}
 		h := handlers{name, s}
-		opened := &activation.Server{Methods: activation.WithWake(methods(make([]server.Method, 0, len(described)+2), s), h.run), CheckReminder: h.check}
+		opened := activation.NewServer(methods, s, h.run)
+		opened.CheckReminder = h.check
 		if x, ok := any(s).(server.Shutdowner); ok {
 			opened.Shutdown = x.Shutdown
 		}
 		return opened, nil
 	}
-	kind := activation.Kind{Name: name, Methods: described, Open: start, Recipes: form, StateType: reflect.TypeFor[R](), Blank: form.blank}
+	kind := activation.Kind{Name: name, Methods: methods(nil, none), Open: start, Recipes: form, StateType: reflect.TypeFor[R](), Blank: form.blank}
 	kind.CheckRecipe = func(message []byte) error { _, err := form.read(message); return err }
 	kind.Describe = func(message []byte) string { return "state " + form.describe(message) }
 	_, kind.RecipeType, _ = strings.Cut(fmt.Sprintf("%T", *new(R)), ".")

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/syncutil/stack"
 )
 
 // An operation runs statements over one connection. It must be safe to repeat. It may also outlive its caller, who has stopped waiting: so it returns its
@@ -40,6 +42,7 @@ func await[T any](ctx context.Context, d *Database, timeout time.Duration, lost 
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
+		stack.Grow()
 		value, err = f(context.WithValue(ctx, acquisitionKey{}, &wait))
 	}()
 	select {

@@ -122,8 +122,7 @@ func (m *members) sendReads() {
 func (m *members) readTogether(all []*sharedRead) {
 	m.queries <- struct{}{}
 	defer func() { <-m.queries }()
-	var reads []*sharedRead
-	var fences []fence
+	reads, fences := make([]*sharedRead, 0, len(all)), make([]fence, 0, len(all))
 	for _, r := range all {
 		if r.isAbandoned.Load() {
 			continue

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,8 +45,8 @@ type Collection struct {
 
 // A Server implements the methods of an object.
 type Server struct {
-	Methods  []server.Method // in the order of Object.Methods
-	Shutdown func()          // may be nil
+	methods  []methodFunc // in the order of Object.Methods
+	Shutdown func()       // may be nil
 
 	CheckReminder func(name string) error // fails unless the server has a method for the reminder; may be nil
 }
@@ -70,31 +71,57 @@ func ReminderOf(ctx context.Context) (rem *Reminder, isReminder bool) {
 	return rem, isReminder
 }
 
-// WithWake appends the methods that deliver a durable object's reminders.
-func WithWake(methods []server.Method, handle func(ctx context.Context, reminder string) error) []server.Method {
-	wake := func(ctx context.Context, reminder string) error {
-		due, end, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder)
-		if end == nil {
-			return err
-		}
-		defer end()
-		ctx, endAttempt := Of(ctx).beginAttempt(ctx, Reminder{Name: reminder, Due: due})
-		defer endAttempt()
-		return handle(ctx, reminder)
+type methodFunc = func(context.Context, *server.Call) error
+
+// methodLists has scratch memory for NewServer. A method's ids and names take seven times the memory of its function.
+var methodLists = sync.Pool{New: func() any { return new([]server.Method) }}
+
+// NewServer returns a server with the methods of s, followed by those that deliver a durable object's reminders to handle.
+func NewServer[S any](methods func([]server.Method, S) []server.Method, s S, handle func(ctx context.Context, reminder string) error) *Server {
+	scratch := methodLists.Get().(*[]server.Method)
+	described := methods((*scratch)[:0], s)
+	all := make([]methodFunc, len(described), len(described)+2)
+	for i, m := range described {
+		all[i] = m.Impl
 	}
-	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, call *server.Call) error {
+	wake := wakeMethod(described, handle)
+	*scratch = slices.Grow((*scratch)[:0], len(described))[:len(described)]
+	clear(*scratch)
+	methodLists.Put(scratch)
+	return &Server{methods: append(all, wake, wake)}
+}
+
+// WithWake returns the descriptions of a durable object's methods, including those that deliver its reminders.
+func WithWake(methods []server.Method) []server.Method {
+	wake := wakeMethod(methods, nil)
+	return slices.Concat(methods, []server.Method{{Method: storeapi.WakeMethod, Impl: wake}, {Method: storeapi.ReminderMethod, Impl: wake}})
+}
+
+// wakeMethod returns the method that delivers reminders, in the style of the generator that has made the others.
+func wakeMethod(others []server.Method, handle func(ctx context.Context, reminder string) error) methodFunc {
+	if ref.IsOwn(others) { // code of vatgen
+		return ref.Handle(&storeapi.WakeMethod, func(ctx context.Context, call *ref.Incoming) error {
+			return runReminder(ctx, string(call.Params().BorrowData(0)), handle)
+		}).Impl
+	}
+	return func(ctx context.Context, call *server.Call) error {
 		name, err := call.Args().Ptr(0)
 		if err != nil {
 			return err
 		}
-		return wake(ctx, string(name.Data()))
-	}}
-	if ref.IsOwn(methods) { // code of vatgen
-		m = ref.Handle(&storeapi.WakeMethod, func(ctx context.Context, call *ref.Incoming) error {
-			return wake(ctx, string(call.Params().BorrowData(0)))
-		})
+		return runReminder(ctx, string(name.Data()), handle)
 	}
-	return append(methods, m, server.Method{Method: storeapi.ReminderMethod, Impl: m.Impl})
+}
+
+func runReminder(ctx context.Context, reminder string, handle func(ctx context.Context, reminder string) error) error {
+	due, end, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder)
+	if end == nil {
+		return err
+	}
+	defer end()
+	ctx, endAttempt := Of(ctx).beginAttempt(ctx, Reminder{Name: reminder, Due: due})
+	defer endAttempt()
+	return handle(ctx, reminder)
 }
 
 // A reminderCheck refuses reminders that an activation's server can't handle.

@@ -102,6 +102,9 @@ func (s *Service) Deliver(ctx context.Context, kind, key, senderKind string, sen
 	return x.inbox.Deliver(ctx, k, key, messages.Shard{Kind: senderKind, Slot: int(senderSlot)}, batch)
 }
 
+// NeedsDeepStack implements stack.Deep, for Deliver.
+func (*Service) NeedsDeepStack() {}
+
 // slotFor returns the kind and the slot of an object of this node, if the caller may reach it.
 func (s *Service) slotFor(ctx context.Context, kind, key string) (*activation.Kind, *slot, error) {
 	k, err := s.admit(ctx, kind)

@@ -26,11 +26,33 @@ type outbox struct {
 // needOutbox returns the outbox of r, whose calls go through e.
 func (r *Ref) needOutbox(e *Engine) *outbox {
 	if r.outbox.Load() == nil {
-		o := new(outbox)
-		e.Loop.Run(func() { o.refresh(e, r, false) })
-		r.outbox.CompareAndSwap(nil, o)
+		r.outbox.CompareAndSwap(nil, r.newOutbox(e))
 	}
 	return r.outbox.Load()
+}
+
+// newOutbox waits for a turn to find the route of r, unless an earlier reference to the same relay still knows it.
+func (r *Ref) newOutbox(e *Engine) *outbox {
+	o := new(outbox)
+	if r.source == nil || !o.copyRoute(r.source.outbox.Load(), e) {
+		e.Loop.Run(func() { o.refresh(e, r, false) })
+	}
+	if r.source != nil {
+		r.source.outbox.Store(o)
+	}
+	return o
+}
+
+// copyRoute copies the route of another outbox, which may be nil, and reports whether that route is current.
+func (o *outbox) copyRoute(from *outbox, e *Engine) bool {
+	if from == nil {
+		return false
+	}
+	o.validFor.Store(from.validFor.Load()) // first, because follow stores it last
+	o.lane.Store(from.lane.Load())
+	o.isPlain.Store(from.isPlain.Load())
+	o.takesBundles.Store(from.takesBundles.Load())
+	return o.isCurrent(e) && !from.isFixed.Load() // A route through a relay is fixed only for a reference that was released.
 }
 
 // refresh finds the lane for the next message on r, in a turn. If isWaiting is true, a sender waits for r to resolve.

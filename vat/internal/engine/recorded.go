@@ -59,10 +59,15 @@ func (c recordedCall) recordOrRefuse(err error) error {
 		return c.refuse(err)
 	}
 	content.Release()
+	isPosted := c.mode == posted
 	c.local.Content, c.mode, c.phase = nil, refused, over
 	c.options.TellSent()
 	if c.callback != nil {
 		c.callback()
+	} else if isPosted && c.raw == nil { // As with a message that was copied, the sender no longer uses c.
+		spare := spareMessagesFor(c.root.Size())
+		*c.Call = Call{}
+		spare.Put(c.Call)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/syncutil/stack"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -104,6 +105,9 @@ func (job *run) takeTurns(r *turns.Reader, current *atomic.Pointer[Incoming]) {
 		var answer turns.Event
 		m, isNext := callFor(x.Work), true
 		if m != nil {
+			if n == 0 && (job.isDeep || isDelivery(m.call)) {
+				stack.Grow()
+			}
 			current.Store(m)
 			answer, isNext = job.runTimed(m, &now)
 			current.Store(nil)
@@ -289,11 +293,16 @@ func (m *Incoming) GoOn() {
 		b, x = j.turn()
 	}
 	b.box.Detach(x)
-	if r := b.reader.Swap(nil); r != nil {
-		r.Leave()
-	}
+	b.LeaveReader()
 	if b.box.Leave() {
 		b.e.Loop.Start((*run)(b), false)
+	}
+}
+
+// LeaveReader implements actors.vatQueue.
+func (b *binding) LeaveReader() {
+	if r := b.reader.Swap(nil); r != nil {
+		r.Leave()
 	}
 }
 

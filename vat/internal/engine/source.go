@@ -17,7 +17,9 @@ type Source struct {
 	Object *session.Object
 	Label  capability.Label // may be nil
 
-	host atomic.Pointer[session.Session] // the first value of Ref.host
+	// New references begin with the route that earlier ones have found.
+	host   atomic.Pointer[session.Session]
+	outbox atomic.Pointer[outbox]
 }
 
 // ExpectHostOf records that the relay's calls probably go to the same vat as those on r.

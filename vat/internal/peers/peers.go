@@ -155,13 +155,14 @@ func (ps *Peers) Close(s *session.Session) turns.Task {
 }
 
 // PeerOf implements engine.Connections.
-func (ps *Peers) PeerOf(s *session.Session) (id rpc.VatID, name string) {
+func (ps *Peers) PeerOf(s *session.Session) (rpc.VatID, string) {
 	if s == nil {
 		return ps.self, ""
 	}
 	if c := connOf(s); c != nil {
 		return s.Peer(), c.hello.Name
 	}
+	var name string
 	ps.loop.Run(func() {
 		if p := peerOf(s); p != nil {
 			name = p.hello.Name
