@@ -27,7 +27,14 @@ export function during(attempt, f) {
   }
 }
 
+const viewedCalls = new WeakMap() // from the promise of a call, or one of its fields, to that call
 const lostCalls = new WeakMap() // from a "disconnected" error to the last call that failed with it
+
+/** Returns the call that promise belongs to, or else the one that has failed with error. */
+export const findCall = (promise, error) => viewedCalls.get(promise) ?? lostCalls.get(error)
+
+/** Resolves to the error of promise if that is "disconnected". It reads a field that doesn't exist, which runs no method and transfers no result. */
+const lossOf = promise => promise.vatwork.then(() => undefined, error => error?.code === "disconnected" ? error : undefined)
 
 /** An Attempt is one run of retry's function. It records the calls that the function makes before its first await. */
 export class Attempt {
@@ -69,15 +76,22 @@ class Call {
   source
   passed // the sources of its arguments
   hasCallback = false // is set only during an attempt
-  isDirect // its target is the reference itself, so its error can't be that of an earlier call or of map()
-  error // if it is lost
+  head // the first call of its pipeline, unless it is that itself
+  disposal // the error of its reference's disposal, if that came while it ran in retry
   promise
+  #inputs // the calls whose errors it inherits: its head, and those in its arguments
+  #otherInputs // the promises in its arguments that belong to no Call
+  #traced
 
-  constructor(source, args, send) {
+  constructor(source, previous, args, send) {
+    const references = referencesIn(args)
     this.source = source
-    this.passed = args.flatMap(x => sources.get(x) ?? [])
+    this.passed = references.flatMap(x => sources.get(x) ?? [])
+    this.head = previous?.head ?? previous
+    this.#inputs = [this.head, ...references.map(x => viewedCalls.get(x))].filter(Boolean)
+    this.#otherInputs = references.filter(x => x instanceof RpcPromise && !viewedCalls.has(x))
     if (currentAttempt) {
-      this.hasCallback = containsCallback(args)
+      this.hasCallback = references.some(x => !(x instanceof RpcStub))
       args = args.map(x => isLocalFunction(x) ? this.#guard(x) : x)
     }
     this.promise = send(...args)
@@ -100,17 +114,42 @@ class Call {
     this.#advance("awaited")
     return promise.then(value => {
       this.#advance("finished")
+      this.#inputs = []
       this.source.noteSuccess()
       return value
     }, error => {
       const isLost = error?.code === "disconnected"
       this.#advance(isLost ? "lost" : "finished")
       if (isLost) {
-        this.error = error
+        this.trace(error)
         lostCalls.set(error, this)
       }
       throw error
     })
+  }
+
+  /**
+   * Finds out where a "disconnected" error began, and tells the sources. Only a call on the reference itself, with no failed argument, shows whether
+   * that reference works. All inputs are asked at once, before the page can dispose of them. It resolves to this call's "disconnected" error, if any.
+   */
+  trace(knownError) {
+    return this.#traced ??= Promise.all([
+      knownError ?? lossOf(this.promise),
+      ...this.#inputs.map(call => call.trace()),
+      ...this.#otherInputs.map(lossOf),
+    ]).then(([error, ...inherited]) => {
+      if (!this.head && !inherited.some(Boolean)) {
+        this.source.noteOutcome(this, error)
+      }
+      return error
+    })
+  }
+
+  /** Returns the sources that this call and its inputs use. */
+  usedSources() {
+    const calls = new Set([this])
+    calls.forEach(call => call.#inputs.forEach(input => calls.add(input)))
+    return new Set([...calls].flatMap(call => [call.source, ...call.passed]))
   }
 
   #advance(state) {
@@ -133,28 +172,28 @@ class Call {
   }
 }
 
-/** Reports whether value contains a function, an RpcTarget or a WritableStream. */
-function containsCallback(value, seen = new Set()) {
-  if (Object(value) !== value || ArrayBuffer.isView(value) || value instanceof RpcStub || seen.has(value)) {
-    return false
+/** Returns the stubs, promises, functions, RpcTargets and WritableStreams in value. */
+function referencesIn(value, found = [], seen = new Set()) {
+  if (typeof value === "function" || value instanceof RpcTarget || typeof value?.getWriter === "function") {
+    found.push(value)
+  } else if (value && typeof value === "object" && !ArrayBuffer.isView(value) && !seen.has(value)) {
+    seen.add(value)
+    Object.values(value).forEach(x => referencesIn(x, found, seen))
   }
-  seen.add(value)
-  return typeof value === "function" || value instanceof RpcTarget || typeof value.getWriter === "function" ||
-    Object.values(value).some(x => containsCallback(x, seen))
+  return found
 }
 
 /** Returns a view of stub that records its calls. stub is source's object, the promise of call, or a property of either. */
 export function observe(stub, source, call) {
   const start = (args, send) => {
-    const next = new Call(source, args, send)
-    next.isDirect = !call && send === stub
+    const next = new Call(source, call, args, send)
     if (!call?.hasCallback) {
       currentAttempt?.calls.delete(call)
     }
     currentAttempt?.calls.add(next)
     return observe(next.promise, source, next)
   }
-  return new Proxy(stub, {
+  const view = new Proxy(stub, {
     get(_, property) {
       if (property === "map") {
         return f => start([], () => stub.map(f))
@@ -167,4 +206,8 @@ export function observe(stub, source, call) {
     },
     apply: (_, self, args) => start(args, stub),
   })
+  if (call) {
+    viewedCalls.set(view, call)
+  }
+  return view
 }

@@ -12,7 +12,7 @@ class Host {
   watchers = []
   generation = 0 // Incrementing it breaks all folders except the root, as the restart of another node does.
   isFull = false
-  failures = 0 // how many more calls of flaky or mount fail
+  failures = 0 // how many more calls of flaky, mount or remote fail
 
   count(call) {
     return this.calls.filter(x => x === call).length
@@ -52,6 +52,15 @@ class Folder extends RpcTarget {
       throw nodeError("the disk is away")
     }
     return this.find(name)
+  }
+
+  /** Succeeds, but returns a broken folder while that folder's host is down. */
+  remote(name) {
+    const folder = this.open(name)
+    if (this.#host.failures-- > 0) {
+      folder.#generation = -1
+    }
+    return folder
   }
 
   find(name) {

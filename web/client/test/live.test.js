@@ -3,6 +3,7 @@ import { live, retry } from "../index.js"
 import { withFolders } from "./folders.js"
 
 const open = (parent, name) => live(parent, parent => parent.open(name))
+const readAndDispose = folder => folder.read().finally(() => folder[Symbol.dispose]())
 const overloaded = call => assert.rejects(async () => await call, { code: "overloaded" })
 
 for (const [name, derive, call = folder => folder.read()] of [
@@ -13,7 +14,12 @@ for (const [name, derive, call = folder => folder.read()] of [
   ["an alias", root => live(open(root, "a"), a => a)],
   ["an async function", root => live(root, async root => await root.open("a"))],
   ["a call after an await", root => open(root, "a"), async folder => { await null; return folder.read() }],
-  ["an argument", root => open(root, "a"), (folder, root) => root.ask(folder)],
+  ["a pipeline", root => open(root, "a"), folder => folder.open("b").open("c").read().then(() => "a")],
+  ["a pipeline that is disposed", root => open(root, "a"), folder => readAndDispose(folder.open("b")).then(() => "a")],
+  ["a pipeline in a later step", root => live(open(root, "x"), x => x.open("y").open("a"))],
+  ["an async later step", root => live(open(root, "x"), async x => x.open("y").open("a"))],
+  ["a call in an argument", root => open(root, "a"), (folder, root) => root.ask(folder.open("b")).then(() => "a")],
+  ["an argument that is also called", root => open(root, "a"), (folder, root) => Promise.all([root.ask(folder), folder.read()]).then(() => "a")],
 ]) {
   withFolders("retry fetches a broken live again: " + name, async ({ root, host, flush }) => {
     const folder = derive(root)
@@ -39,12 +45,18 @@ for (const [name, failures, call] of [
   ["answers other calls", 4, async folder => { await folder.read(); await folder.flaky() }],
   ["delivers values", 4, folder => folder.flaky(() => {})],
   ["has a method that keeps returning disconnected", 3, folder => folder.mount("b")],
+  ["begins a pipeline whose last method fails", 3, folder => folder.open("b").mount("c")],
+  ["begins a pipeline to a broken object", 3, folder => folder.remote("b").open("c").read()],
+  ["begins a pipeline that is disposed", 3, folder => readAndDispose(folder.remote("b"))],
+  ["begins a failing map", 3, folder => folder.remote("b").map(b => b.read())],
+  ["is passed to a failing method", 3, (folder, root) => root.mount("b", folder)],
+  ["gets a failed call as an argument", 3, (folder, root) => folder.read({ name: root.remote("b").read() })],
 ]) {
   withFolders("retry keeps a live that " + name, async ({ root, host }) => {
     const folder = open(root, "a")
     await folder.read()
     host.failures = failures
-    await retry(() => call(folder))
+    await retry(() => call(folder, root))
     assert.equal(host.count("open a"), 1)
   })
 }
@@ -91,15 +103,26 @@ for (const [name, subscribe] of [
   })
 }
 
-withFolders("disposal ends retry, but cancels no ordinary call, and none outside of retry", async ({ root, running, flush }) => {
+withFolders("an ordinary call in flight outlives its live", async ({ root, flush }) => {
+  const folder = open(root, "a")
+  await flush()
+  const reads = [retry(() => folder.read()), retry(async () => await folder.open("b").read())]
+  folder[Symbol.dispose]()
+  assert.deepEqual(await Promise.all(reads), ["a", "b"])
+})
+
+withFolders("disposal ends retry, but cancels no ordinary call, and none outside of retry", async ({ server, root, running, flush }) => {
   const folder = open(root, "a")
   await flush()
   folder.watch(() => {})
-  const saving = retry(() => folder.save())
+  let attempts = 0
+  const end = assert.rejects(retry(() => ++attempts && folder.save()), /reference was disposed/)
   folder[Symbol.dispose]()
-  await assert.rejects(saving, /reference was disposed/)
   await flush()
   assert.deepEqual([running("save"), running("watch")], [1, 1])
+  server.cut()
+  await end
+  assert.equal(attempts, 1)
 })
 
 withFolders("disposal during a pause ends only that reference's loop", async ({ server, root, flush }) => {
@@ -208,3 +231,43 @@ withFolders("disposing of a live whose result contains the main object keeps the
   await flush()
   assert.equal(host.count("open a"), 1)
 })
+
+for (const [name, path] of [
+  ["a pipeline", a => a.remote("b").open("c")],
+  ["an async function", async a => a.remote("b").open("c")],
+]) {
+  withFolders("retry keeps the working parent of a fetch that fails further on: " + name, async ({ root, host, flush }) => {
+    host.failures = 1
+    const folder = live(open(root, "a"), path)
+    await flush()
+    assert.equal(await retry(() => folder.read()), "c")
+    assert.equal(host.count("open a"), 1)
+  })
+}
+
+withFolders("retry repeats the failed fetch of an argument, and keeps the working target", async ({ root, host, flush }) => {
+  host.failures = 1
+  const [target, passed] = [open(root, "a"), live(root, root => root.remote("b").open("c"))]
+  await flush()
+  assert.equal(await retry(() => target.ask(passed)), "c")
+  assert.equal(host.count("open a"), 1)
+})
+
+for (const [name, path] of [
+  ["a duplicate", plain => plain.dup()],
+  ["a duplicate, asynchronously", async plain => plain.dup()],
+  ["the original", plain => plain],
+  ["the original, after a call", plain => plain.read() && plain],
+]) {
+  withFolders("a live neither leaks nor takes a plain reference: " + name, async ({ root, host, flush }) => {
+    const plain = await root.open("a")
+    const folder = live(root, () => path(plain))
+    await folder.read()
+    folder[Symbol.dispose]()
+    await flush()
+    assert.equal(await plain.read(), "a")
+    plain[Symbol.dispose]()
+    await flush()
+    assert.equal(host.count("close a"), 1)
+  })
+}
