@@ -6,7 +6,6 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
-	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
 // A HandoffEvent is the outcome of a handoff, as its recipient sees it.
@@ -31,17 +30,32 @@ func (v *Vat) onHandoff(report func(HandoffEvent)) func(*rpc.Contact, *rpc.CallC
 		return nil
 	}
 	return func(c *rpc.Contact, caller *rpc.CallContext) func(session.HandoffResult, error) {
-		begun := HandoffEvent{Introducer: transport.VatID(c.Introducer), Host: transport.VatID(c.Host), Nonce: c.Nonce, Began: time.Now()}
+		h := &handoffReport{vat: v, report: report}
+		h.event = HandoffEvent{Introducer: transport.VatID(c.Introducer), Host: transport.VatID(c.Host), Nonce: c.Nonce, Began: time.Now()}
 		if caller != nil {
-			begun.Metadata = mapOf(caller.Metadata)
+			h.event.Metadata = mapOf(caller.Metadata)
 		}
-		return func(result session.HandoffResult, err error) {
-			e := begun
-			e.At, e.Err, e.IsBroken = time.Now(), err, result == session.HandoffBroken
-			v.local.After(turns.Func(func() { report(e) }))
-		}
+		return h.end
 	}
 }
+
+// A handoffReport is the task that reports one handoff.
+type handoffReport struct {
+	vat    *Vat
+	report func(HandoffEvent)
+	event  HandoffEvent
+}
+
+// end is called in a turn. If that fails, the handoff can end again, while the first task still reads h.
+func (h *handoffReport) end(result session.HandoffResult, err error) {
+	if !h.event.At.IsZero() {
+		h = new(*h)
+	}
+	h.event.At, h.event.Err, h.event.IsBroken = time.Now(), err, result == session.HandoffBroken
+	h.vat.local.After(h)
+}
+
+func (h *handoffReport) Do() { h.report(h.event) }
 
 // Handoffs counts a vat's incoming handoffs by outcome. A reference that its host returns for a forwarded call counts
 // as accepted.

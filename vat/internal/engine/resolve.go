@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"sync"
 
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -25,12 +26,14 @@ func (r *Ref) Resolve(ctx context.Context) error {
 	if r.object() != nil && !r.isReleased() && (r.own != nil || r.detours.Load() == 0) {
 		return nil
 	}
-	e, w := r.engineFor(ctx), &waiter{of: r, done: make(chan struct{}, 1)}
+	e := r.engineFor(ctx)
+	w := newWaiter(e, r)
 	r.enterLoop()
 	e.Loop.Callers.Do(w)
 	if awaitPromise(ctx, r, w.done) {
 		w.resume()
 		if w.err == nil || !isPastDeadline(ctx) || ctx.Done() == nil {
+			defer w.recycle(e)
 			return w.err
 		}
 		<-ctx.Done() // The callee may have noticed the deadline first. As with a call, the caller gets the error of its own context.
@@ -71,6 +74,28 @@ type waiter struct {
 	err     error
 	next    *waiter // in Ref.waiters
 	isWoken bool    // The loop counts the caller: see turns.Callers.
+}
+
+// spareWaiters pays off for `bench handoff`. Vats in a synctest bubble don't use it, because their channels can't leave the bubble.
+var spareWaiters sync.Pool
+
+func newWaiter(e *Engine, r *Ref) (w *waiter) {
+	if !e.IsInBubble() {
+		w, _ = spareWaiters.Get().(*waiter)
+	}
+	if w == nil {
+		w = &waiter{done: make(chan struct{}, 1)}
+	}
+	w.of = r
+	return w
+}
+
+// recycle keeps the memory of w, whose outcome the caller has received.
+func (w *waiter) recycle(e *Engine) {
+	if !e.IsInBubble() {
+		*w = waiter{done: w.done}
+		spareWaiters.Put(w)
+	}
 }
 
 // Handle implements turns.Event.

@@ -11,21 +11,21 @@ type Reference struct {
 	holds Holds
 	state State
 
+	// used is true if messages went to via that may still be on their way.
+	used bool
+	// eager is true if a contact is picked up at once: see PickUpEagerly.
+	eager bool
+	// IsRefused is true if the call that should have returned r never began. The layer above sets it.
+	IsRefused bool
+
 	// via is where messages go. It is nil in AtContact, and in Held before a first destination is
 	// known.
-	via Destination
-	// used is true if messages went to via that may still be on their way.
-	used  bool
+	via   Destination
 	queue []Message // only in Held
 
 	Load Load // of queue
 
 	contact Contact // only in AtContact
-	// eager is true if a contact is picked up at once: see PickUpEagerly.
-	eager bool
-
-	// IsRefused is true if the call that should have returned r never began. The layer above sets it.
-	IsRefused bool
 
 	origin any // see Graph.OriginOf
 
@@ -83,7 +83,8 @@ type Graph struct {
 	// the graph empties it at the end of each turn.
 	Changed []*Reference
 
-	// Contacts has the references that NewContact has returned. They are not held. The owner of the graph empties it.
+	// Contacts has the references that NewContact has returned, except for those that were picked up at once. They are not held.
+	// The owner of the graph empties it.
 	Contacts []*Reference
 }
 
@@ -222,6 +223,9 @@ func (r *Reference) pickUp() {
 	if c := r.contact; c != nil {
 		r.Changing() // before r forgets its contact
 		r.contact = nil
+		if all := r.graph.Contacts; len(all) > 0 && all[len(all)-1] == r { // It needs no background pickup, which would keep it in memory.
+			r.graph.Contacts = slices.Delete(all, len(all)-1, len(all))
+		}
 		c.Accept(r, false)
 	}
 }

@@ -221,7 +221,11 @@ func (x *Log) open(nonce, peer string, now time.Time) *ownRecord {
 	}
 	r := x.byNonce[nonce]
 	if r == nil {
-		r = &ownRecord{record: record{Nonce: nonce, Began: now, Outcome: Open, teller: x.self}, peer: peer, isPartial: !x.isFull}
+		r, x.spare = x.spare, nil
+		if r == nil {
+			r = new(ownRecord)
+		}
+		*r = ownRecord{record: record{Nonce: nonce, Began: now, Outcome: Open, teller: x.self}, peer: peer, isPartial: !x.isFull}
 		x.keep(r)
 	}
 	x.version++

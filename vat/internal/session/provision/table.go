@@ -279,7 +279,8 @@ const maxEnded = 1024 // finished introductions that are remembered; beyond: the
 // until Limits.Handoff, and a late third-party answer for its Return until Limits.Awaited.
 type Ended struct {
 	reasons map[rpc.Introduction]*rpc.Exception
-	keys    []rpc.Introduction // of reasons, the oldest one first
+	keys    []rpc.Introduction // of reasons; a ring once it is full
+	oldest  int                // index in keys
 }
 
 // Reason returns why an introduction has ended, or nil.
@@ -294,11 +295,12 @@ func (e *Ended) Add(at rpc.Introduction, reason *rpc.Exception) {
 		e.reasons = map[rpc.Introduction]*rpc.Exception{}
 	}
 	e.reasons[at] = reason
-	e.keys = append(e.keys, at)
-	if len(e.keys) > maxEnded {
-		delete(e.reasons, e.keys[0])
-		e.keys = e.keys[1:]
+	if len(e.keys) < maxEnded {
+		e.keys = append(e.keys, at)
+		return
 	}
+	delete(e.reasons, e.keys[e.oldest])
+	e.keys[e.oldest], e.oldest = at, (e.oldest+1)%maxEnded
 }
 
 // Keys returns the keys for which isMeant is true, in an order that is the same in every run.
