@@ -141,8 +141,8 @@ func (w *waiter) report(err error) {
 
 // wake lets Resolve return. Its caller is about to call the object, so it joins the batch of those who are woken with it.
 func (w *waiter) wake(err error) {
-	if host := session.HostOf(w.of.destination()); host != nil {
-		w.of.setHost(host, false)
+	if session.HostOf(w.of.destination()) != nil {
+		w.of.state.Or(isAtPeer)
 		w.isWoken = true
 		w.of.e.Load().Loop.Callers.Woke()
 	}
