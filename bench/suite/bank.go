@@ -25,9 +25,9 @@ type bank struct {
 	active   atomic.Int64               // accounts in memory
 }
 
-// newBank starts a bank whose accounts are deactivated after the time idle, or after the default if it is 0.
-func (s *benchRun) newBank(ctx context.Context, database string, hosts int, idle time.Duration) *bank {
-	store := fmt.Sprint("bank", hosts, "-", idle.Milliseconds())
+// newBank starts a bank whose nodes have the settings Idle and MaxActive of options.
+func (s *benchRun) newBank(ctx context.Context, database string, hosts int, options saved.ServeOptions) *bank {
+	store := fmt.Sprint("bank", hosts, "-", options.Idle.Milliseconds())
 	b := &bank{kind: store}
 	for i := range b.credited {
 		b.credited[i] = make(chan struct{}, s.cfg.Many+bankAccounts)
@@ -42,8 +42,9 @@ func (s *benchRun) newBank(ctx context.Context, database string, hosts int, idle
 			b.active.Add(1)
 			return &bankAccount{Funds: f, bank: b, node: node}, nil
 		}
-		shared := postgres.New(pool, postgres.Options{Store: store, Takeover: 10 * time.Second, Logger: quiet})
-		keep(s, must(saved.Serve(ctx, node, saved.ServeOptions{Shared: shared, Idle: idle, Logger: quiet}, saved.KindOf(store, walletapi.WalletMethods, open))))
+		options.Logger = quiet
+		options.Shared = postgres.New(pool, postgres.Options{Store: store, Takeover: 10 * time.Second, Logger: quiet})
+		keep(s, must(saved.Serve(ctx, node, options, saved.KindOf(store, walletapi.WalletMethods, open))))
 		s.atEnd(node.Close) // before its service
 		for isEven := false; !isEven; time.Sleep(10 * time.Millisecond) {
 			const query = `SELECT count(*) = $2 FROM (SELECT FROM vatwork_stores WHERE starts_with(store, $1) AND holder <> ''
@@ -123,6 +124,14 @@ func (a *bankAccount) Credit(ctx context.Context, _ string, cents, _ int64) erro
 func (a *bankAccount) Refund(ctx context.Context, cents int64) error {
 	a.Cents += cents
 	return saved.StartWrite(ctx, saved.Recipe(a.Funds))
+}
+
+func (a *bankAccount) Read(context.Context) (walletapi.Funds, error) { return a.Funds, nil }
+
+// Befriend only reports that it has run, like a credit of 0.
+func (a *bankAccount) Befriend(context.Context, walletapi.Wallet) error {
+	a.bank.credited[0] <- struct{}{}
+	return nil
 }
 
 // Run sends a credit of 1 to each of the accounts from 0 up to the number in count.

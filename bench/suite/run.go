@@ -53,7 +53,8 @@ var Benches = []Bench{
 	{"saved", "references that outlive their host are saved and restored", 30, setUpSaved},
 	{"keys", "calls on durable objects, which three nodes share in PostgreSQL", 60, setUpKeys},
 	{"transfers", "messages between durable objects in PostgreSQL, beside SQL transactions", 60, setUpTransfers},
-	{"idle", "writes and fan-outs to idle and to active durable objects, beside plain SQL", 60, setUpIdle},
+	{"idle", "reads, writes and messages for idle and for active durable objects, beside plain SQL", 90, setUpIdle},
+	{"full", "reads and writes on nodes that are full of durable objects", 90, setUpFull},
 	{"web", "a call of a page, over one WebSocket", 30, setUpWeb},
 }
 

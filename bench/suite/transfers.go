@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+
+	"github.com/vatwork/vatwork/saved"
 )
 
 const (
@@ -23,7 +25,7 @@ func setUpTransfers(ctx context.Context, s *benchRun) {
 	if database == nil {
 		return
 	}
-	one, three := s.newBank(ctx, database.Address(), 1, 0), s.newBank(ctx, database.Address(), keyHosts, 0)
+	one, three := s.newBank(ctx, database.Address(), 1, saved.ServeOptions{}), s.newBank(ctx, database.Address(), keyHosts, saved.ServeOptions{})
 	one.activate(ctx)
 	three.activate(ctx)
 	transaction, statement := s.transfersInSQL(ctx, database.Address())
