@@ -137,6 +137,7 @@ func (x *Instance) end(sparesMethods bool) {
 func (x *Instance) shutDown(scope *Scope, limit time.Duration) (overdue <-chan struct{}) {
 	h := x.host
 	h.mu.Lock()
+	isQuiet := x.isDeactivated() && x.running.Len() == 0 && scope != nil && scope.activated != nil && scope.activated.IsQuiet()
 	shutdown := x.takeShutdownLocked()
 	if h.isLazy && h.state != stopping { // Its successor reads the state that it has stored.
 		if shutdown == nil {
@@ -152,7 +153,11 @@ func (x *Instance) shutDown(scope *Scope, limit time.Duration) (overdue <-chan s
 		overdue = x.running.Idle()
 	}
 	h.mu.Unlock()
-	if shutdown != nil {
+	switch {
+	case shutdown == nil:
+	case isQuiet: // It needs no timeout, and makes no calls that a stop would have to attribute to it.
+		shutdown()
+	default:
 		overdue = scope.shutDown(shutdown, limit)
 	}
 	return overdue

@@ -28,7 +28,7 @@ type Config struct {
 }
 
 // A Relay is like a vat.Relay. Its methods take effect in order, and before all later calls through the relay. The owner must not call
-// Ref, ResultRef, Connect, ConnectResult, Disconnect and Hold concurrently.
+// the methods that create references or change the target concurrently.
 type Relay[R any] interface {
 	// Retain keeps the relay in use until Release. It reports false if nothing refers to the relay anymore, which is final.
 	Retain() bool
@@ -46,6 +46,8 @@ type Relay[R any] interface {
 	ConnectResult(result, via R, failed func(error))
 	// Disconnect is like Hold, but releases the object.
 	Disconnect()
+	// Discard is like Disconnect for a relay that nothing refers to, and doesn't wait until its last calls have reached the object.
+	Discard()
 
 	Drain() stop.Relay
 

@@ -82,6 +82,8 @@ type Activation interface {
 	RunCallback(ctx context.Context, f func(context.Context))
 	// Shutdown is the last step of the instance. Methods that have called vat.Go may still run.
 	Shutdown()
+	// IsQuiet reports whether Shutdown would run no code of the program, and has no write to wait for. It must not block.
+	IsQuiet() bool
 }
 
 // An Instance is one instance of an actor that can be dormant.

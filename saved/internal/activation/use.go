@@ -23,11 +23,11 @@ func (o *Object) noteCall() {
 	o.calls.Add(1)
 }
 
-// LastUse returns a number that is greater for objects that were started or called later. isIdle is false while a
-// call runs, a child has work, or a server is opened or shut down.
-func (o *Object) LastUse() (at uint64, isIdle bool) {
-	return o.usedAt.Load(), o.actor.Usage(false) != dormant.Busy && !o.HasBusyChild()
-}
+// LastUse returns a number that is greater for objects that were started or called later.
+func (o *Object) LastUse() uint64 { return o.usedAt.Load() }
+
+// IsIdle reports false while a call runs, a child has work, or a server is opened or shut down.
+func (o *Object) IsIdle() bool { return o.actor.Usage(false) != dormant.Busy && !o.HasBusyChild() }
 
 // HasCalls reports whether the object or a descendant has work that a deactivation would drop.
 func (o *Object) HasCalls() bool { return o.host != nil && isBusy(o.host) }

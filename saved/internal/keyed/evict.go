@@ -95,7 +95,7 @@ func (r *residents) victims() (victims []*object, isStuck bool) {
 	r.newest = r.newest[n:]
 	var all []*object
 	if r.isNeeded || r.isNearlyFullLocked() {
-		all, r.isNeeded = slices.Collect(maps.Keys(r.all)), false
+		all, r.isNeeded = slices.AppendSeq(make([]*object, 0, len(r.all)), maps.Keys(r.all)), false
 	}
 	r.mu.Unlock()
 	victims = slices.DeleteFunc(victims, func(o *object) bool { return o.Calls() > 1 || !o.isBlank() })
@@ -103,21 +103,27 @@ func (r *residents) victims() (victims []*object, isStuck bool) {
 	if excess <= 0 {
 		return victims, false
 	}
-	type candidate struct {
-		*object
-		usedAt uint64
+	idle := leastRecentlyUsed(all, excess)
+	return append(victims, idle...), len(idle) < excess
+}
+
+// leastRecentlyUsed returns up to n idle objects. Checking for idleness takes several locks, so it looks only at the oldest ones.
+func leastRecentlyUsed(all []*object, n int) (idle []*object) {
+	type use struct {
+		at    uint64
+		index int
 	}
-	var idle []candidate
-	for _, o := range all {
-		if usedAt, isIdle := o.LastUse(); isIdle {
-			idle = append(idle, candidate{o, usedAt})
+	uses := make([]use, len(all))
+	for i, o := range all {
+		uses[i] = use{o.LastUse(), i}
+	}
+	slices.SortFunc(uses, func(a, b use) int { return cmp.Compare(a.at, b.at) })
+	for i := 0; i < len(uses) && len(idle) < n; i++ {
+		if o := all[uses[i].index]; o.IsIdle() {
+			idle = append(idle, o)
 		}
 	}
-	slices.SortFunc(idle, func(a, b candidate) int { return cmp.Compare(a.usedAt, b.usedAt) })
-	for _, c := range idle[:min(excess, len(idle))] {
-		victims = append(victims, c.object)
-	}
-	return victims, len(idle) < excess
+	return idle
 }
 
 // isBlank reports whether the object is known to have nothing on disk.

@@ -169,7 +169,7 @@ func (s *slot) disconnect(x *reference) {
 		return
 	}
 	x.grant.unfollow()
-	x.relay.Disconnect()
+	x.relay.Discard()
 	if s.bypass.IsValid() {
 		x.relay.Drain().Bypass(capnp.Client{}, false).Release()
 	}

@@ -3,7 +3,6 @@ package relay
 import (
 	"github.com/vatwork/vatwork/internal/capability/relays"
 	"github.com/vatwork/vatwork/vat/internal/engine"
-	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -49,11 +48,11 @@ func (x durable) ConnectResult(result, via ref.Ref, failed func(error)) {
 	x.apply(&connecting{x.Relay, r.Lend(), r, failed})
 }
 
-func (x durable) Disconnect() { x.apply((*disconnecting)(x.Relay)) }
+func (x durable) Disconnect() { x.change((*disconnecting)(x.Relay).Handle) }
+func (x durable) Discard()    { x.table.local.Loop.Later((*disconnecting)(x.Relay)) }
 
-// apply handles an event that changes the relay's target.
-func (x durable) apply(e turns.Event) {
-	if x.isShared.Load() && !x.IsUnused() {
+func (x durable) apply(e *connecting) {
+	if x.isShared.Load() {
 		x.change(e.Handle)
 	} else {
 		x.table.local.Loop.Later(e)
