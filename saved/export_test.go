@@ -44,7 +44,7 @@ func NewGuide(v *vat.Vat, find route.FindFunc) Guide { return Guide{v, route.New
 
 // At is like the function [At].
 func (g Guide) At(kind, key string) ref.Ref {
-	return vat.FromClient[ref.Ref](g.vat, g.router.To(kind).At(key))
+	return route.At[ref.Ref](g.router.To(kind), key)
 }
 
 // Follow is like the function [FollowKey], or like [Follow] if key is "".

@@ -149,3 +149,27 @@ func TestBundlesKeepOrder(t *testing.T) {
 		t.Errorf("sent %v, want %v", got, want)
 	}
 }
+
+// TestThinBehindRelay expects a message to stay thin only if the relay would pass its call on unchecked, and has no earlier call.
+func TestThinBehindRelay(t *testing.T) {
+	for name, tt := range map[string]struct{ takes, hasEarlier, wantThin bool }{
+		"passed":               {takes: true, wantThin: true},
+		"checked":              {},
+		"behind a listed call": {takes: true, hasEarlier: true},
+	} {
+		b := newTestbed()
+		receive, target := b.receiveBundle(shortCall(0)), b.v.NewObject(thinHost{})
+		if tt.hasEarlier {
+			b.object.Put(b.call())
+		}
+		b.object.Host, b.object.Route, b.object.Pass = nil, 7, &Pass{To: target, Takes: func(uint64) bool { return tt.takes }}
+		receive()
+		if thin := b.v.work.Thin; (len(thin) == 1) != tt.wantThin {
+			t.Errorf("%s: %d messages are thin", name, len(thin))
+		} else if tt.wantThin {
+			if x := thin[0].Thin.(*thinReceived); x.object != target || x.Route != 7 {
+				t.Errorf("%s: the message has route %d, and goes to the target: %v", name, x.Route, x.object == target)
+			}
+		}
+	}
+}

@@ -189,3 +189,23 @@ func TestParkedDoNotFill(t *testing.T) {
 		r.want(t, []int{1, 2, 3})
 	})
 }
+
+// TestLater shows that bookkeeping keeps its place in the queue, ends within a tick, and makes no call fail.
+func TestLater(t *testing.T) {
+	inBubble(t, Config{Limit: 3}, func(t *testing.T, r *recorder) {
+		for n := range 3 {
+			r.Later(r.event(n))
+		}
+		r.want(t)
+		if mustRun := r.Add(r.event(3)); !mustRun || r.IsFull() {
+			t.Fatalf("Add() = %v, and IsFull() = %v", mustRun, r.IsFull())
+		}
+		r.RunAdded()
+		r.want(t, []int{0, 1, 2, 3})
+
+		time.Sleep(10 * tickEvery)
+		r.Later(r.event(4))
+		time.Sleep(tickEvery)
+		r.want(t, []int{4})
+	})
+}

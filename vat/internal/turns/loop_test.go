@@ -37,7 +37,7 @@ func TestScheduler(t *testing.T) {
 	inBubble(t, Config{Scheduler: scheduler}, func(t *testing.T, r *recorder) {
 		r.Callers.Woke()
 		read := func(e Event) { r.NewReader(nil).Do(e) }
-		for n, add := range []func(Event){r.Do, r.Post, r.Defer, r.Callers.Do, read} {
+		for n, add := range []func(Event){r.Do, r.Post, r.Defer, r.Later, r.Callers.Do, read} {
 			add(r.event(n))
 			if len(scheduler.runs) != n+1 {
 				t.Fatalf("%d runs are scheduled after event %d", len(scheduler.runs), n)

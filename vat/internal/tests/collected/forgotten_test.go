@@ -9,8 +9,12 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/examples/api/files"
+	"github.com/vatwork/vatwork/internal/capability/relays"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/collector"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // On a busy machine, a collection takes seconds. A hundred times as long would be minutes.
@@ -104,4 +108,36 @@ func TestRefusedCallsAreReleased(t *testing.T) {
 	if more := collector.Held() - before; more > calls/2 {
 		t.Errorf("%d more references are held", more)
 	}
+}
+
+// TestDurableReferencesAreNotCounted drops references like those of saved.At. They are collected, but their number forces no collection.
+func TestDurableReferencesAreNotCounted(t *testing.T) {
+	network, err := transport.NewMemory().Vat("alice", transport.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	v, err := vat.New(vat.Config{Network: network})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.Close()
+	relay, before := relays.New(v, relays.Config{}), collector.Held()
+	var all []ref.Ref
+	for range 1000 {
+		all = append(all, relay.Ref())
+	}
+	if n := collector.Held() - before; n > 0 {
+		t.Errorf("%d of the references are counted", n)
+	}
+	clear(all)
+	relay.Ref() // An earlier collection may have found the others still in use.
+	relay.Release()
+	unused := make(forgotten)
+	go func() {
+		for !relay.IsUnused() && t.Context().Err() == nil {
+			time.Sleep(time.Millisecond)
+		}
+		close(unused)
+	}()
+	await(t, unused)
 }
