@@ -20,7 +20,7 @@ type target struct {
 	isGrant bool
 }
 
-// A reference is a reconnecting reference to an object. All results of At for one key share it, so their calls stay in order.
+// A reference is a reconnecting reference to an object. All results of At for one key share it.
 type reference struct {
 	target
 	slot  *slot
@@ -74,16 +74,30 @@ func (s *slot) clientAt(t target, g *grant) capnp.Client {
 // keepLocked finds or creates the reference to a target, and retains its relay.
 func (s *slot) keepLocked(t target, g *grant) *reference {
 	x := s.references[t]
-	if x != nil && !x.isKept && !x.relay.Retain() {
-		s.disconnect(x) // Nobody uses the old relay anymore, but it still refers to the object.
-		x = nil
-	}
-	if x == nil {
+	switch {
+	case x == nil:
 		x = s.addLocked(t, g)
-	} else if x.isLazy && !s.isRecording() {
+	case !x.isKept && !x.relay.Retain():
+		x = s.replaceLocked(x, g)
+	case x.isLazy && !s.isRecording():
 		s.wakeLocked(x)
 	}
 	x.isKept, x.isUsed = true, true
+	return x
+}
+
+// replaceLocked is addLocked for a target whose relay nothing refers to anymore. Calls may still wait there for a host. They move to
+// the new relay, because the slot connects only that.
+func (s *slot) replaceLocked(old *reference, g *grant) *reference {
+	s.disconnect(old)
+	delete(s.references, old.target)
+	x := s.addLocked(old.target, g)
+	if !old.relay.IsUnused() {
+		next := x.relay.Ref()
+		defer next.Release()
+		old.relay.Connect(next)
+		old.relay.Discard()
+	}
 	return x
 }
 

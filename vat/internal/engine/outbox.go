@@ -23,12 +23,17 @@ type outbox struct {
 	open *parcel    // takes more messages, because it is the reference's latest event; may be nil
 }
 
-// needOutbox returns the outbox of r, whose calls go through e.
+// needOutbox returns the outbox of r, for a message that is about to go through e.
 func (r *Ref) needOutbox(e *Engine) *outbox {
 	if r.outbox.Load() == nil {
 		r.outbox.CompareAndSwap(nil, r.newOutbox(e))
 	}
-	return r.outbox.Load()
+	o := r.outbox.Load()
+	if s := r.source; s != nil && s.outbox.Load() != o {
+		r.seal() // A message that joined its parcel would overtake those on other references to the relay.
+		s.outbox.Store(o)
+	}
+	return o
 }
 
 // newOutbox waits for a turn to find the route of r, unless an earlier reference to the same relay still knows it.
@@ -36,9 +41,6 @@ func (r *Ref) newOutbox(e *Engine) *outbox {
 	o := new(outbox)
 	if r.source == nil || !o.copyRoute(r.source.outbox.Load(), e) {
 		e.Loop.Run(func() { o.refresh(e, r, false) })
-	}
-	if r.source != nil {
-		r.source.outbox.Store(o)
 	}
 	return o
 }

@@ -19,7 +19,7 @@ type Source struct {
 
 	// New references begin with the route that earlier ones have found.
 	host   atomic.Pointer[session.Session]
-	outbox atomic.Pointer[outbox]
+	outbox atomic.Pointer[outbox] // of the latest message
 }
 
 // ExpectHostOf records that the relay's calls probably go to the same vat as those on r.
@@ -29,7 +29,7 @@ func (s *Source) ExpectHostOf(r *Ref) { s.host.Store(r.host.Load()) }
 // If isResult is true, the first message that passes the reference releases it.
 //
 // Package collector doesn't count the reference. Programs drop one with each call, so the count would force a full collection every
-// few thousand calls, whatever the size of the heap. Each session's Gauge still keeps dropped references from filling its tables.
+// few thousand calls, whatever the size of the heap. The relay counts its import instead: see collector.Pacer.
 func (s *Source) NewRef(e *Engine, isResult bool) *Ref {
 	r, host := &Ref{source: s, to: s.Object}, s.host.Load()
 	r.e.Store(e)

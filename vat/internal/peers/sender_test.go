@@ -55,7 +55,9 @@ func TestSender(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var writes atomic.Int32
-				s := newSender(turns.New(turns.Config{}), func() { writes.Add(1) }, func() bool { return tt.isBusy })
+				loop := turns.New(turns.Config{})
+				defer loop.Close()
+				s := newSender(loop, func() { writes.Add(1) }, func() bool { return tt.isBusy })
 				if tt.isReader {
 					s.beginRead()
 				}

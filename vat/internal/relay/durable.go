@@ -3,6 +3,7 @@ package relay
 import (
 	"github.com/vatwork/vatwork/internal/capability/relays"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -88,7 +89,11 @@ func (x *disconnecting) Handle() {
 }
 
 func (x *connecting) Handle() {
-	x.connect(x.to.Take(x.table.local.Engine))
+	to := x.to.Take(x.table.local.Engine)
+	if host := session.HostOf(to); host != nil {
+		x.table.imports.Add(string(host.Peer()))
+	}
+	x.connect(to)
 	if x.result != nil {
 		x.result.ReleaseWhenResolved(x.failed)
 	}

@@ -8,6 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/vat/internal/collector"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/narrow"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -23,7 +24,9 @@ type Table struct {
 	guards *narrow.Table
 	closed context.Context // done when the vat closes
 
-	relays map[*Relay]struct{} // in use; belongs to the loop
+	// These belong to the loop:
+	relays  map[*Relay]struct{} // in use
+	imports collector.Pacer     // of durable relays
 }
 
 // Init prepares t for use. It isn't a constructor, because core and stop are created with methods of t as hooks.
