@@ -13,7 +13,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/internal/capability/follow"
-	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
+	"github.com/vatwork/vatwork/internal/capability/relays"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -64,12 +64,13 @@ func TestBatchesRespectAnswer(t *testing.T) {
 		host := sim.Start("host")
 		var passed atomic.Int64
 		refuse := func() capnp.Client { return capnp.ErrorClient(capnp.Unimplemented("not for callers")) }
-		x, relay := vat.NewRelayWith[ticker.Subscriber](host.Vat(), vat.RelayConfig{
+		relay := relays.New(host.Vat(), relays.Config{
 			Answer: map[uint64]func() capnp.Client{subscriberID: refuse},
+			Actor:  func() *actors.Host { return nil },
 		})
-		dormant.SetActorBehind(relay, func() *actors.Host { return nil })
-		relay.Connect(vat.ToClient(host.Vat(), ticker.SubscriberFunc(func(context.Context, uint32) error { passed.Add(1); return nil })))
-		check(t, vatwork.Publish(t.Context(), host, "guarded", x))
+		defer relay.Release()
+		relay.Connect(ticker.SubscriberFunc(func(context.Context, uint32) error { passed.Add(1); return nil }).Ref)
+		check(t, vatwork.Publish(t.Context(), host, "guarded", relay.Ref()))
 
 		caller := sim.Start("caller")
 		remote := vatwork.Find[ticker.Subscriber](caller, "guarded")
