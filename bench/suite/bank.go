@@ -128,7 +128,7 @@ func (a *bankAccount) Refund(ctx context.Context, cents int64) error {
 
 func (a *bankAccount) Read(context.Context) (walletapi.Funds, error) { return a.Funds, nil }
 
-// Befriend only reports that it has run, like a credit of 0.
+// Befriend receives the one-way messages of bank.notify. It writes nothing, and signals its arrival on credited[0].
 func (a *bankAccount) Befriend(context.Context, walletapi.Wallet) error {
 	a.bank.credited[0] <- struct{}{}
 	return nil

@@ -62,7 +62,7 @@ type Relay[R any] interface {
 // A Holder is embedded by vat.Vat. It has no exported fields or methods to promote.
 type Holder[R any] struct{ create func(Config) Relay[R] }
 
-// NewHolder returns a Holder for which New calls create.
+// NewHolder returns a Holder with a vat's constructor for relays, which New calls.
 func NewHolder[R any](create func(Config) Relay[R]) Holder[R] { return Holder[R]{create} }
 
 func (h *Holder[R]) newRelay(cfg Config) Relay[R] { return h.create(cfg) }

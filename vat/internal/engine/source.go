@@ -79,7 +79,7 @@ func (r *Ref) Lend() Loan {
 	return Loan{ref: r}
 }
 
-// Take returns the destination, in a turn of e. The caller must release it.
+// Take returns the lent object's destination, which the caller must release. It must run on the event loop of e.
 func (l Loan) Take(e *Engine) graph.Destination {
 	if l.own == nil {
 		return l.ref.DestinationFor(e)
