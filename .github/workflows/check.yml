@@ -19,7 +19,13 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 360 # With SCALE=5, the long checks take hours on two cores.
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix: # The long checks don't fit into one job, so each part runs every eighth.
+        part: >-
+          ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
+          && '["quick", "1/8", "2/8", "3/8", "4/8", "5/8", "6/8", "7/8", "8/8"]' || '["quick"]') }}
     container:
       image: golang:1.26-bookworm # ./check installs its tools from Debian's packages.
       # Tests make network namespaces, and configure them in /proc/sys.
@@ -42,10 +48,12 @@ jobs:
           "$PYTHON" -m pip install 'pycapnp>=2,<3'
           "$PYTHON" -c 'import capnp; capnp.run' # Otherwise the test would be skipped.
       - name: Quick checks
+        if: matrix.part == 'quick'
         run: ./check
       - name: Long checks
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: SCALE=5 ./check long
+        if: matrix.part != 'quick'
+        shell: bash # with pipefail
+        run: ./check -l | grep '^long_' | split -n r/${{ matrix.part }} | SCALE=5 xargs ./check tools npm
 
   newest-go: # The README's two commands, with the latest release of Go.
     runs-on: ubuntu-latest
