@@ -46,8 +46,11 @@ func (r *Ref) newOutbox(e *Engine) *outbox {
 }
 
 // copyRoute copies the route of another outbox, which may be nil, and reports whether that route is current.
+//
+// It copies only routes to other vats. Calls on a local object can bypass the loop, and would overtake the messages that a sender
+// piles up there if it never waits for a turn.
 func (o *outbox) copyRoute(from *outbox, e *Engine) bool {
-	if from == nil {
+	if from == nil || !from.takesBundles.Load() {
 		return false
 	}
 	o.validFor.Store(from.validFor.Load()) // first, because follow stores it last
