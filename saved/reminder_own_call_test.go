@@ -31,6 +31,11 @@ func (a auction) Run(ctx context.Context, step string) error {
 	case "call close":
 		vat.Go(ctx)
 		return auctions.At(saved.Node(ctx), "a").Run(ctx, "close")
+	case "call close with my metadata":
+		for key, value := range vat.Metadata(ctx) {
+			ctx = vat.WithMetadata(ctx, key, value)
+		}
+		return a.Run(ctx, "call close")
 	case "tail call close":
 		return auctions.At(saved.Node(ctx), "a").Run(vat.Tail(ctx), "close")
 	case "close slowly":
@@ -64,8 +69,9 @@ func TestReminderCallsItsObject(t *testing.T) {
 			return self(ctx).Run(vat.OneWay(ctx), "close slowly")
 		}},
 
-		"unrelated context": {1, func(ctx context.Context) error { return self(ctx).Run(context.Background(), "close") }},
-		"another object":    {1, call("b", "call close")},
+		"unrelated context":   {1, func(ctx context.Context) error { return self(ctx).Run(context.Background(), "close") }},
+		"another object":      {1, call("b", "call close")},
+		"propagated metadata": {1, call("b", "call close with my metadata")},
 		"another reminder": {1, func(ctx context.Context) error {
 			return thenWait(saved.Write(ctx, saved.Reminder("withdraw", saved.Due(ctx))))
 		}},

@@ -25,6 +25,7 @@ func WithMetadata(ctx context.Context, key, value string) context.Context {
 func Metadata(ctx context.Context) map[string]string {
 	all := mapOf(engine.Metadata(ctx))
 	delete(all, capability.ForwardersHeader)
+	delete(all, capability.ReminderHeader)
 	return all
 }
 

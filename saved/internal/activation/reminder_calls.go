@@ -8,14 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat"
 )
 
 // A call that a running reminder makes on its own object counts as part of that run. Any reference may lead to the object, so all
 // of the reminder's calls carry a mark in their metadata. Only its own object recognizes the mark, and passes it on.
-
-// ReminderHeader is the metadata key of the mark.
-const ReminderHeader = "vatwork-reminder"
 
 var markSeed = maphash.MakeSeed()
 
@@ -33,7 +31,7 @@ func (o *Object) IsMarkOf(mark string, rem Reminder) bool { return mark != "" &&
 
 // CallerMark returns the mark of the call whose method runs with ctx, or "". It ignores marks that other vats send back.
 func (o *Object) CallerMark(ctx context.Context) string {
-	mark := vat.Metadata(ctx)[ReminderHeader]
+	mark, _ := ctx.Value(capability.ReminderMarkKey{}).(string)
 	if mark == "" {
 		return ""
 	}
@@ -88,7 +86,7 @@ func (a *Activation) inheritMark(ctx context.Context) context.Context {
 
 // markCalls returns a context whose calls are marked until the attempt is over. A goroutine may keep it for longer.
 func (x *attempt) markCalls(ctx context.Context) context.Context {
-	return &markingContext{Context: ctx, marked: vat.WithMetadata(ctx, ReminderHeader, x.mark), attempt: x}
+	return &markingContext{Context: ctx, marked: vat.WithMetadata(ctx, capability.ReminderHeader, x.mark), attempt: x}
 }
 
 type markingContext struct {

@@ -186,7 +186,7 @@ func fits(pairs []string, keys, bytes int) bool {
 func splitKey(pairs []string) (others []string, key string) {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		switch pairs[i] {
-		case capability.DeliveryHeader, activation.ReminderHeader:
+		case capability.DeliveryHeader, capability.ReminderHeader:
 		case capability.IdempotencyHeader:
 			key = pairs[i+1]
 		default:
