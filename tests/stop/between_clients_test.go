@@ -3,6 +3,7 @@ package stop_test
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -103,4 +104,88 @@ func TestStopFinishesWorkBetweenClients(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestStopDeliversBacklogBetweenClients publishes values in the last work that the stop of the node in between waits for.
+func TestStopDeliversBacklogBetweenClients(t *testing.T) {
+	const values = 40
+	for i, style := range []string{"calls", "one-way", "tail call"} {
+		for k, then := range []string{"goes on", "closes", "idles"} {
+			t.Run(style+"/"+then, func(t *testing.T) {
+				longtests.Half(t, i, k)
+				simulateStop(t, func(s stopTest) {
+					var topic vat.Topic[uint32]
+					var received atomic.Int32
+					feed := s.betweenClients(feedOf(&topic, style))
+					ended := s.begin(func(ctx context.Context) error {
+						return feed.Subscribe(ctx, ticker.SubscriberFunc(func(context.Context, uint32) error {
+							time.Sleep(50 * time.Millisecond)
+							received.Add(1)
+							return nil
+						}))
+					})
+					var publisher sync.WaitGroup
+					defer publisher.Wait()
+					s.Node("gateway").BeforeStop(func(context.Context) {
+						time.Sleep(time.Second)
+						for range values {
+							topic.Publish(0)
+						}
+						switch then {
+						case "closes":
+							topic.Close(nil)
+						case "goes on":
+							publisher.Go(func() {
+								for range 200 {
+									time.Sleep(60 * time.Millisecond)
+									topic.Publish(0)
+								}
+							})
+						}
+					})
+					time.Sleep(3 * time.Second)
+					s.closeWithin(7*time.Second, s.Node("gateway"))
+					if err := <-ended; (err == nil) != (then == "closes") || received.Load() < values {
+						s.Errorf("Subscribe() = %v after %d of %d values", err, received.Load(), values)
+					}
+				})
+			})
+		}
+	}
+}
+
+func feedOf(topic *vat.Topic[uint32], style string) ticker.Ticker {
+	return ticker.TickerFunc(func(ctx context.Context, to ticker.Subscriber) error {
+		switch style {
+		case "one-way":
+			return topic.SubscribeOneWay(ctx, to.Update)
+		case "tail call":
+			return feedOf(topic, "calls").Subscribe(vat.Tail(ctx), to)
+		}
+		return topic.Subscribe(ctx, to.Update)
+	})
+}
+
+// TestStopServesQueuedJobsBetweenClients has a worker's jobs call the stopping node with a context of their own.
+func TestStopServesQueuedJobsBetweenClients(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		var store ticker.Subscriber
+		jobs := s.betweenClients(ticker.TickerFunc(func(context.Context, ticker.Subscriber) error {
+			time.Sleep(time.Second)
+			ctx, cancel := context.WithTimeout(s.Context(), time.Second)
+			defer cancel()
+			return store.Update(ctx, 1)
+		}))
+		s.must(vatwork.Publish(s.Context(), s.Node("gateway"), "store", ticker.SubscriberFunc(func(context.Context, uint32) error { return nil })))
+		store = vatwork.Find[ticker.Subscriber](s.Dial("store"), "store")
+		var ends []<-chan error
+		for range 7 {
+			ends = append(ends, s.begin(func(ctx context.Context) error { return jobs.Subscribe(ctx, ticker.Subscriber{}) }))
+		}
+		time.Sleep(3 * time.Second)
+		s.closeWithin(6*time.Second, s.Node("gateway"))
+		for _, ended := range ends {
+			s.must(<-ended)
+		}
+	})
 }

@@ -56,6 +56,7 @@ type Actor interface {
 type drain struct {
 	stopper   Stopper // nil in an engine without a vat, which never stops
 	plain     plainObjects
+	backlogs  backlogs
 	handovers atomic.Int32                    // see BeginHandover
 	watched   atomic.Pointer[mailbox.Mailbox] // see WatchMailbox
 }

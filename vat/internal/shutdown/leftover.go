@@ -20,7 +20,11 @@ func (r *run) leftover(ctx context.Context, admitted uint64) error {
 	r.loop.Run(func() { held = r.heldWork().Count })
 	holds := int(r.holds.Load())
 	texts := append([]string{r.cfg.InFlight()}, r.leftInMailboxes(admitted)...)
-	texts = append(texts, r.survey().describeCallbacks())
+	now := r.survey()
+	texts = append(texts, now.describeCallbacks())
+	if now.HasBacklog && !now.HasCalls && !now.hasWork {
+		texts = append(texts, "subscriptions between other vats had not delivered their backlog")
+	}
 	if holds > 0 {
 		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight%s", holds, r.describePageCalls()))
 	}

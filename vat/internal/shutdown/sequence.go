@@ -28,6 +28,7 @@ type Engine interface {
 	WatchMailbox(*mailbox.Mailbox)
 	Sent() []engine.Work
 	PageCalls() []engine.Work
+	Flush(engine.Work) (isDone bool)
 
 	IsHandingOver() bool
 	IsExcused(*session.Response) bool

@@ -71,17 +71,22 @@ func (r *run) survey() (now survey) {
 		}
 		now.Workload, now.progress, now.lost = r.core.Workload(), d.AdmittedWork.Load(), r.losses.messages
 		now.sessions = r.core.SessionCount()
+		if now.HasBacklog {
+			n[stop.Incidental]++
+			isActive = true
+		}
 
 		// Tell the policy what may still be waiting for calls.
 		now.hasWork = !isFinishing || n[stop.Work] > 0 || now.HasAccepted || now.progress != admittedWork
 		d.HasAccepted.Store(now.hasWork)
 		hasWork := now.hasWork || n[stop.Callback] > 0 || d.AdmittedCallbacks.Load() != admittedCallbacks
-		d.HasWork.Store(hasWork || pages > 0)
+		d.HasWork.Store(hasWork || pages > 0 || now.HasBacklog)
 
 		// Tell the stage and the peers whether anything is left.
 		now.awaitsOnlyPages = pages > 0 && !hasWork && !hasShutdowns
 		now.isIdle = !now.hasWork && n.awaited() == 0 && !hasShutdowns && !now.HasCalls && d.Admitted.Load() == admitted
 		isOnlyHostless := len(held.Hostless) > 0 && !isActive && !r.core.HasCallsBesides(held.Hostless)
+		r.peers.isFlushing = !hasWork && !hasShutdowns
 		r.peers.isIdle = now.isIdle || isOnlyHostless
 		now.isSettled = r.exchangeStatus(now.isIdle, now.AwaitsPeers || subscribed.hasAny) // for Work.IsFinite
 	})

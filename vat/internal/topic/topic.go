@@ -168,8 +168,12 @@ func (t *Topic[T]) subscribe(ctx context.Context, s *subscriber, keep int, run f
 	}
 	defer t.remove(s)
 	defer engine.LeaveMailbox(ctx)() // Otherwise subscribers would lock out all other callers.
-	if m := engine.IncomingOf(ctx); m != nil && m.Err() != nil && ctx.Err() != nil {
+	m := engine.IncomingOf(ctx)
+	if m != nil && m.Err() != nil && ctx.Err() != nil {
 		return context.Cause(ctx) // The call may have been revoked before the kept values were published.
+	}
+	if m != nil {
+		defer m.AddBacklog(&backlog[T]{topic: t, subscriber: s})()
 	}
 
 	engine.Go(ctx) // only now, so that the subscriber gets all that later calls publish

@@ -1,0 +1,49 @@
+package engine
+
+import (
+	"slices"
+	"sync"
+)
+
+// A Backlog is a subscription, as the stop of a vat that has forwarded its call sees it.
+type Backlog interface {
+	// Flush reports whether the values that were published before its first call have been delivered. It doesn't wait.
+	Flush() (isDone bool)
+}
+
+// backlogs has the subscriptions of a vat's running methods. An Incoming has no room for them in its size class.
+type backlogs struct {
+	mu sync.Mutex
+	of map[*Incoming][]Backlog
+}
+
+// AddBacklog registers a subscription of m, for Engine.Flush.
+func (m *Incoming) AddBacklog(b Backlog) (remove func()) {
+	all := &m.e.drain.backlogs
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.of == nil {
+		all.of = map[*Incoming][]Backlog{}
+	}
+	all.of[m] = append(all.of[m], b)
+	return func() {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		all.of[m] = slices.DeleteFunc(all.of[m], func(other Backlog) bool { return other == b })
+		if len(all.of[m]) == 0 {
+			delete(all.of, m)
+		}
+		if len(all.of) == 0 {
+			all.of = nil // A map doesn't shrink.
+		}
+	}
+}
+
+// Flush calls Backlog.Flush for each subscription of a result of WorkOf, and reports whether all are done.
+func (e *Engine) Flush(w Work) (isDone bool) {
+	all := &e.drain.backlogs
+	all.mu.Lock()
+	own := slices.Clone(all.of[w.at.at])
+	all.mu.Unlock()
+	return len(slices.DeleteFunc(own, Backlog.Flush)) == 0
+}
