@@ -81,7 +81,7 @@ func newKind[S, R any](name string, methods func([]server.Method, S) []server.Me
 			return nil, err
 		}
 		h := handlers{name, s}
-		opened := activation.NewServer(methods, s, h.run)
+		opened := activation.NewServer(methods(nil, s), h.run)
 		opened.CheckReminder = h.check
 		if x, ok := any(s).(server.Shutdowner); ok {
 			opened.Shutdown = x.Shutdown

@@ -73,21 +73,14 @@ func ReminderOf(ctx context.Context) (rem *Reminder, isReminder bool) {
 
 type methodFunc = func(context.Context, *server.Call) error
 
-// methodLists has scratch memory for NewServer. A method's ids and names take seven times the memory of its function.
-var methodLists = sync.Pool{New: func() any { return new([]server.Method) }}
-
-// NewServer returns a server with the methods of s, followed by those that deliver a durable object's reminders to handle.
-func NewServer[S any](methods func([]server.Method, S) []server.Method, s S, handle func(ctx context.Context, reminder string) error) *Server {
-	scratch := methodLists.Get().(*[]server.Method)
-	described := methods((*scratch)[:0], s)
+// NewServer returns a server with the described methods, followed by those that deliver a durable object's reminders to handle.
+// It keeps only their functions, because a method's ids and names take seven times as much memory.
+func NewServer(described []server.Method, handle func(ctx context.Context, reminder string) error) *Server {
 	all := make([]methodFunc, len(described), len(described)+2)
 	for i, m := range described {
 		all[i] = m.Impl
 	}
 	wake := wakeMethod(described, handle)
-	*scratch = slices.Grow((*scratch)[:0], len(described))[:len(described)]
-	clear(*scratch)
-	methodLists.Put(scratch)
 	return &Server{methods: append(all, wake, wake)}
 }
 
