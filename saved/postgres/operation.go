@@ -92,7 +92,7 @@ func retrying[T any](ctx context.Context, d *Database, op operation[T]) (T, erro
 // once runs an operation with a connection of the pool, and closes the connection if it fails. Otherwise the pool would keep the connection, which
 // may never work again: after a failover its server can be a read-only replica, and other users of the pool can leave settings behind.
 func once[T any](ctx context.Context, d *Database, op operation[T]) (value T, isConnected bool, err error) {
-	conn, err := d.pool.acquire(ctx)
+	conn, err := d.acquire(ctx)
 	if err != nil {
 		return value, false, err
 	}

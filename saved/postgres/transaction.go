@@ -2,7 +2,11 @@ package postgres
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 )
 
 var errAlwaysInTransaction error = permanent{errors.New("the driver runs all statements in a transaction, " +
@@ -10,7 +14,8 @@ var errAlwaysInTransaction error = permanent{errors.New("the driver runs all sta
 
 // leaveTransaction rolls back a transaction that the program has left open on a connection of the pool. It must precede
 // every use of a connection: in such a transaction, writes succeed without a commit, and reads can see an old snapshot.
-// Nobody can rely on finishing the transaction, because the pool gives its connection to any caller.
+// Nobody can rely on finishing the transaction, because the pool gives its connection to any caller. A pool of one connection
+// is the exception: see acquire.
 func (d *Database) leaveTransaction(ctx context.Context, c connection) error {
 	isOpen, err := c.isInTransaction(ctx)
 	if err != nil || !isOpen {
@@ -26,6 +31,31 @@ func (d *Database) leaveTransaction(ctx context.Context, c connection) error {
 		return errAlwaysInTransaction
 	}
 	return err
+}
+
+// commitPause is the time between two checks of whether the program has finished its transaction.
+const commitPause = 5 * time.Millisecond
+
+// acquire is like connector.acquire. But if the pool has a single connection, the program can rely on getting that back between its
+// BEGIN and COMMIT statements, and a rollback would commit only the later part. So this waits for the transaction, as for BeginTx.
+func (d *Database) acquire(ctx context.Context) (*sql.Conn, error) {
+	for {
+		conn, err := d.pool.acquire(ctx)
+		if err != nil || d.pool.Stats().MaxOpenConnections != 1 {
+			return conn, err
+		}
+		if status := lastStatus(conn); status != statusOpen && status != statusFailed {
+			return conn, nil
+		}
+		_ = conn.Close()
+		d.warnOpen.Do(func() {
+			d.log().Warn("waiting for a transaction that the program left open on the pool's only connection: "+
+				"use BeginTx instead of a BEGIN statement, and give the store its own pool", "store", d.store)
+		})
+		if !clock.Sleep(ctx, commitPause) {
+			return nil, context.Cause(ctx)
+		}
+	}
 }
 
 // transactionStart returns whether the transaction began with this very protocol message, and when it began.

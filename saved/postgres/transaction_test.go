@@ -3,10 +3,12 @@
 package postgres
 
 import (
+	"bufio"
 	"bytes"
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -16,7 +18,7 @@ import (
 	"github.com/vatwork/vatwork/saved/database"
 )
 
-// eachDriver runs a test with pools of one connection, for the drivers and settings that work behind a pooler.
+// eachDriver runs a test with pools that keep one connection, for the drivers and settings that work behind a pooler.
 func eachDriver(t *testing.T, address string, test func(*testing.T, *sql.DB)) {
 	binary, exec := withLibPQ(t, address+" binary_parameters=yes"), withPgx(t, address+" default_query_exec_mode=exec")
 	for name, c := range map[string]driver.Connector{
@@ -25,7 +27,7 @@ func eachDriver(t *testing.T, address string, test func(*testing.T, *sql.DB)) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			pool := poolOf(t, c)
-			pool.SetMaxOpenConns(1)
+			pool.SetMaxIdleConns(1)
 			test(t, pool)
 		})
 	}
@@ -88,7 +90,7 @@ func TestOpenTransaction(t *testing.T) {
 func TestOpenTransactionWithSlots(t *testing.T) {
 	_, address := connect(t)
 	other, pool := inSchema(t, "left_open", ""), openPool(t, address+" search_path=left_open")
-	pool.SetMaxOpenConns(1)
+	pool.SetMaxIdleConns(1)
 	var log bytes.Buffer
 	d := New(pool, Options{Takeover: time.Hour, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 
@@ -188,4 +190,32 @@ func TestDriversBehindStatementPooler(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// TestTransactionOnOnlyConnection uses the store between two statements of the program's transaction.
+func TestTransactionOnOnlyConnection(t *testing.T) {
+	other, address := connect(t)
+	run(t, other, `CREATE TABLE transfers (cents int)`)
+	pool := poolOf(t, withLibPQ(t, address))
+	pool.SetMaxOpenConns(1)
+	logged, log := io.Pipe()
+	logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	h := hold(t, New(pool, Options{Store: t.Name(), Takeover: time.Hour, Logger: logger}), "a")
+	defer logged.Close()
+
+	run(t, pool, `BEGIN; INSERT INTO transfers VALUES (-5)`)
+	written := make(chan error, 1)
+	go func() {
+		defer log.Close()
+		written <- h.Set(t.Context(), saved.Entry{Key: "x", Value: []byte("1")})
+	}()
+	if line, _ := bufio.NewReader(logged).ReadString('\n'); !strings.Contains(line, "waiting for a transaction") {
+		t.Errorf("the store has logged %q", line)
+	}
+	run(t, pool, `INSERT INTO transfers VALUES (5); COMMIT`)
+	if err := <-written; err != nil {
+		t.Fatal(err)
+	}
+	wantCount(t, other, 2, `transfers`)
+	wantCount(t, other, 1, `vatwork_entries WHERE store = $1`, t.Name())
 }
