@@ -40,6 +40,7 @@ func TestRejectionStatus(t *testing.T) {
 		{&net.OpError{Op: "dial", Err: errors.New("connection refused")}, 503},
 		{errors.New("the session has timed out"), 403},
 		{&os.PathError{Op: "open", Err: os.ErrNotExist}, 403},
+		{&net.OpError{Op: "dial", Err: &net.DNSError{IsNotFound: true}}, 403},
 		{badURL, 403},
 	} {
 		for _, admit := range []func(*http.Request) error{nil, func(*http.Request) error { return tt.err }} {

@@ -30,7 +30,7 @@ func (s *session) markUnawaitedLocked(x *export, isUnawaited bool) {
 	x.isUnawaited, x.evictable = isUnawaited, bytes
 }
 
-// pinArguments are those of the call with which client/reference.js marks a live reference. Its method has no name, so an older
+// pinArguments are those of the call with which client/step.js marks a live reference. Its method has no name, so an older
 // server just rejects it.
 const pinArguments = `["live"]`
 

@@ -77,7 +77,6 @@ class Call {
   passed // the sources of its arguments
   hasCallback = false // is set only during an attempt
   head // the first call of its pipeline, unless it is that itself
-  disposal // the error of its reference's disposal, if that came while it ran in retry
   promise
   #inputs // the calls whose errors it inherits: its head, and those in its arguments
   #otherInputs // the promises in its arguments that belong to no Call

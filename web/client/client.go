@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-//go:embed attempt.js index.js link.js reference.js retry.js capnweb
+//go:embed attempt.js index.js link.js reference.js retry.js step.js capnweb
 var modules embed.FS
 
 // Handler serves the modules: index.js, which is the package vatwork, and capnweb/index.js. Browsers load them again only when they have changed.

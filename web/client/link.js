@@ -1,5 +1,6 @@
 import { RpcSession } from "capnweb"
-import { Source, failure, noteSent } from "./reference.js"
+import { Source, failure } from "./reference.js"
+import { noteSent } from "./step.js"
 
 // Times in milliseconds.
 const handshake = 10_000 // the longest time for a new connection

@@ -22,7 +22,7 @@ for (const tab of lengths.keys()) {
       onRefusal()
     }
     throw error
-  }))
+  }), { signal: new AbortController().signal })
 }
 await allHave(1)
 await Promise.all([allHave(500_000), fetch(site + "/large")])

@@ -12,6 +12,7 @@ class Host {
   watchers = []
   generation = 0 // Incrementing it breaks all folders except the root, as the restart of another node does.
   isFull = false
+  openError
   failures = 0 // how many more calls of flaky, mount or remote fail
 
   count(call) {
@@ -39,6 +40,9 @@ class Folder extends RpcTarget {
   }
 
   open(name) {
+    if (this.#host.openError) {
+      throw this.#host.openError
+    }
     if (this.#host.isFull) {
       throw Object.assign(failure("overloaded", "full"), { errorCode: "not run" })
     }

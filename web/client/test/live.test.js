@@ -1,5 +1,5 @@
 import assert from "node:assert/strict"
-import { live, retry } from "../index.js"
+import { connect, live, retry } from "../index.js"
 import { withFolders } from "./folders.js"
 
 const open = (parent, name) => live(parent, parent => parent.open(name))
@@ -83,26 +83,6 @@ for (const [name, path] of [
   })
 }
 
-for (const [name, subscribe] of [
-  ["a call", folder => folder.watch(() => {})],
-  ["an async function", async folder => { await folder.watch(() => {}) }],
-  ["a pipelined call", folder => folder.open("c").watch(() => {}).then(() => {})],
-  ["a callback in a struct", folder => folder.watch({ show() {} })],
-]) {
-  withFolders("disposal ends a subscription of retry: " + name, async ({ root, running, flush }) => {
-    const parent = open(root, "a")
-    const [first, second] = [open(parent, "b"), open(parent, "b")]
-    const ends = [first, second].map(folder => assert.rejects(retry(() => subscribe(folder)), /reference was disposed/))
-    await flush()
-    for (const [i, reference] of [first, parent].entries()) {
-      reference[Symbol.dispose]()
-      await ends[i]
-      await flush()
-      assert.equal(running("watch"), 1 - i)
-    }
-  })
-}
-
 withFolders("an ordinary call in flight outlives its live", async ({ root, flush }) => {
   const folder = open(root, "a")
   await flush()
@@ -111,19 +91,44 @@ withFolders("an ordinary call in flight outlives its live", async ({ root, flush
   assert.deepEqual(await Promise.all(reads), ["a", "b"])
 })
 
-withFolders("disposal ends retry, but cancels no ordinary call, and none outside of retry", async ({ server, root, running, flush }) => {
+withFolders("disposal cancels no call, and ends retry at its next attempt", async ({ server, root, running, flush }) => {
   const folder = open(root, "a")
   await flush()
-  folder.watch(() => {})
-  let attempts = 0
-  const end = assert.rejects(retry(() => ++attempts && folder.save()), /reference was disposed/)
+  const showProgress = () => {}
+  const end = assert.rejects(retry(() => folder.save(showProgress)), /reference was disposed/)
   folder[Symbol.dispose]()
   await flush()
-  assert.deepEqual([running("save"), running("watch")], [1, 1])
+  assert.equal(running("save"), 1)
   server.cut()
   await end
-  assert.equal(attempts, 1)
 })
+
+withFolders("retry goes on with the connection that replaces a disposed one", async ({ server, root }) => {
+  let api = connect(server.url)
+  await api.read()
+  const result = retry(() => api === root ? api.read() : api.save())
+  api[Symbol.dispose]()
+  api = root
+  assert.equal(await result, "root")
+})
+
+for (const code of ["failed", "disconnected"]) {
+  withFolders(`a live outlasts an outage in which its fetch is ${code}`, async ({ root, host }) => {
+    const folder = open(root, "a")
+    const inner = open(folder, "b")
+    await inner.read()
+    host.generation++
+    host.openError = Object.assign(new Error("the database is down"), { code })
+    let attempts = 0
+    assert.equal(await retry(() => {
+      if (++attempts === 4) { // after the first renewal
+        host.generation--
+      }
+      return folder.read()
+    }), "a")
+    assert.equal(await inner.read(), "b")
+  })
+}
 
 withFolders("disposal during a pause ends only that reference's loop", async ({ server, root, flush }) => {
   const folders = [open(root, "a"), open(root, "b")]
@@ -212,16 +217,6 @@ for (const [name, use] of [
     }), "a")
   })
 }
-
-withFolders("disposal ends a subscription on a live that retry's function has made", async ({ root, running, flush }) => {
-  let folder
-  const end = assert.rejects(retry(() => (folder ??= open(root, "a")).watch(() => {})), /reference was disposed/)
-  await flush()
-  folder[Symbol.dispose]()
-  await end
-  await flush()
-  assert.equal(running("watch"), 0)
-})
 
 withFolders("disposing of a live whose result contains the main object keeps the connection", async ({ root, host, flush }) => {
   open(root, "a")

@@ -47,14 +47,15 @@ test("retry renews a subscription any number of times", async t => {
   assert.equal(result, true)
 })
 
-for (const [name, error, options] of [
-  ["with a signal", lost, { signal: new AbortController().signal }],
-  ["while the node has no room for its values", Object.assign(failure("overloaded", "no room"), { callbackRefused: true })],
-]) {
-  test("retry outlasts ten quick failures " + name, async t => {
-    let n = 0
-    const { result, time } = await simulate(t, () => retry(() => ++n === 20 || Promise.reject(error), options))
-    assert.ok(result && time > 40_000, `${n} attempts in ${time} ms`)
+for (const error of [lost, Object.assign(failure("overloaded", "no room"), { callbackRefused: true })]) {
+  test("only with a signal, retry outlasts ten quick failures: " + error.code, async t => {
+    const attempts = async options => {
+      let n = 0
+      await retry(() => ++n === 20 || Promise.reject(error), options).catch(() => {})
+      return n
+    }
+    const { result } = await simulate(t, async () => [await attempts(), await attempts({ signal: new AbortController().signal })])
+    assert.deepEqual(result, [10, 20])
   })
 }
 
