@@ -38,7 +38,7 @@ func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 // itself: it sends a message to another one that does, as in docs/patterns.md.
 //
 // Erase covers all stores known to the cluster. It fails if one of them is down, but a store that has been down for ten
-// minutes is forgotten, and keeps its saved references.
+// minutes is forgotten, and keeps its saved references. So is one whose node has restarted, until that calls [Open].
 //
 // Erase does not overwrite anything. Old data can remain in the free pages of objects.db until they are reused, in
 // PostgreSQL's dead rows and log, and in exports and backups.
