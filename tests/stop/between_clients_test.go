@@ -76,6 +76,15 @@ func TestStopFinishesWorkBetweenClients(t *testing.T) {
 			}
 			return nil
 		},
+		"work after a subscription": func(ctx context.Context, to ticker.Subscriber) error {
+			var topic vat.Topic[uint32]
+			topic.Close(nil)
+			err := topic.Subscribe(ctx, to.Update)
+			for i := uint32(0); i < values && err == nil; i++ {
+				err = to.Update(context.Background(), i)
+			}
+			return err
+		},
 		"closed topic": func(ctx context.Context, to ticker.Subscriber) error {
 			topic := &vat.Topic[uint32]{Keep: values}
 			for i := range uint32(values) {
@@ -186,6 +195,36 @@ func TestStopServesQueuedJobsBetweenClients(t *testing.T) {
 		s.closeWithin(6*time.Second, s.Node("gateway"))
 		for _, ended := range ends {
 			s.must(<-ended)
+		}
+	})
+}
+
+// TestStopServesSubscriberBetweenClients has a subscriber save its backlog at the stopping node, with a context of its own.
+func TestStopServesSubscriberBetweenClients(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		const values = 10
+		var topic vat.Topic[uint32]
+		var stored atomic.Int32
+		feed := s.betweenClients(feedOf(&topic, "calls"))
+		s.must(vatwork.Publish(s.Context(), s.Node("gateway"), "store", ticker.SubscriberFunc(func(context.Context, uint32) error {
+			stored.Add(1)
+			return nil
+		})))
+		store, err := vatwork.Lookup[ticker.Subscriber](s.Context(), s.Dial("store"), "store")
+		s.must(err)
+		ended := s.begin(func(ctx context.Context) error {
+			return feed.Subscribe(ctx, ticker.SubscriberFunc(func(_ context.Context, n uint32) error {
+				time.Sleep(100 * time.Millisecond)
+				return store.Update(s.Context(), n)
+			}))
+		})
+		time.Sleep(3 * time.Second)
+		for n := range uint32(values) {
+			topic.Publish(n)
+		}
+		s.closeWithin(3*time.Second, s.Node("gateway"))
+		if err := <-ended; stored.Load() != values {
+			s.Errorf("Subscribe() = %v after %d of %d values", err, stored.Load(), values)
 		}
 	})
 }

@@ -39,11 +39,15 @@ func (m *Incoming) AddBacklog(b Backlog) (remove func()) {
 	}
 }
 
-// Flush calls Backlog.Flush for each subscription of a result of WorkOf, and reports whether all are done.
+// Flush calls Backlog.Flush for each subscription of a result of WorkOf, and reports whether all are done. A method whose
+// subscriptions have ended is never done, because what it does afterwards is ordinary work.
 func (e *Engine) Flush(w Work) (isDone bool) {
 	all := &e.drain.backlogs
 	all.mu.Lock()
 	own := slices.Clone(all.of[w.at.at])
 	all.mu.Unlock()
+	if len(own) == 0 {
+		return w.at.at == nil || !w.at.at.isSubscription()
+	}
 	return len(slices.DeleteFunc(own, Backlog.Flush)) == 0
 }
