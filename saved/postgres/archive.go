@@ -53,7 +53,7 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 	if err != nil || !hasTables {
 		return err
 	}
-	if conn, err = d.pool.acquire(ctx); err != nil {
+	if conn, err = d.acquire(ctx); err != nil {
 		return explain(err)
 	}
 	defer func() { go discard(conn) }() // That ends the transaction. It waits for a statement that was given up.

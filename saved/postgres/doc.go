@@ -50,8 +50,8 @@
 //
 // The store never reads or writes inside the program's transactions. If it gets a connection on which a BEGIN statement
 // has left one open, it rolls that back and logs a warning. The program's later statements then commit one by one. If a lib/pq
-// pool is limited to one connection, the store waits for the transaction to end instead. Transactions from BeginTx, or on a
-// sql.Conn that the program still holds, are unaffected.
+// pool is limited to one connection, the store waits for the transaction to end or fail instead. Transactions from BeginTx, or
+// on a sql.Conn that the program still holds, are unaffected.
 //
 // The check needs no round trip with lib/pq or pgx v5, even inside a wrapper that keeps the driver.Conn in a field. With other
 // drivers, it adds one or two round trips to each read and write.

@@ -38,14 +38,12 @@ const commitPause = 5 * time.Millisecond
 
 // acquire is like connector.acquire. But if the pool has a single connection, the program can rely on getting that back between its
 // BEGIN and COMMIT statements, and a rollback would commit only the later part. So this waits for the transaction, as for BeginTx.
+// It doesn't wait for one that has failed, because a script stops at its error, and nobody may ever end that.
 func (d *Database) acquire(ctx context.Context) (*sql.Conn, error) {
 	for {
 		conn, err := d.pool.acquire(ctx)
-		if err != nil || d.pool.Stats().MaxOpenConnections != 1 {
+		if err != nil || d.pool.Stats().MaxOpenConnections != 1 || lastStatus(conn) != statusOpen {
 			return conn, err
-		}
-		if status := lastStatus(conn); status != statusOpen && status != statusFailed {
-			return conn, nil
 		}
 		_ = conn.Close()
 		d.warnOpen.Do(func() {

@@ -219,3 +219,18 @@ func TestTransactionOnOnlyConnection(t *testing.T) {
 	wantCount(t, other, 2, `transfers`)
 	wantCount(t, other, 1, `vatwork_entries WHERE store = $1`, t.Name())
 }
+
+// TestFailedScriptOnOnlyConnection leaves a failed transaction behind, because the script doesn't get to its COMMIT.
+func TestFailedScriptOnOnlyConnection(t *testing.T) {
+	other, address := connect(t)
+	pool := poolOf(t, withLibPQ(t, address))
+	pool.SetMaxOpenConns(1)
+	h := hold(t, New(pool, Options{Store: t.Name(), Takeover: time.Hour, Logger: slog.New(slog.DiscardHandler)}), "a")
+	if _, err := pool.Exec(`BEGIN; SELECT 1/0; COMMIT`); err == nil {
+		t.Fatal("the script has succeeded")
+	}
+	if err := h.Set(t.Context(), saved.Entry{Key: "x", Value: []byte("1")}); err != nil {
+		t.Fatal(err)
+	}
+	wantCount(t, other, 1, `vatwork_entries WHERE store = $1`, t.Name())
+}
