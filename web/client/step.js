@@ -51,6 +51,7 @@ export class Step {
   unreachableAt = 0 // the tick at which a call didn't get through to the object, unless a later one did
   isExplained = false // it was lost in a method, or in a traced call, which tells the parent itself if that is the cause
   hasAwaitedParent = false // so the result may be a copy of the parent's object, or of a field
+  #isEmpty = false // an async function has returned no object, as after catching an error
   #owned = [] // undefined after release
 
   constructor(path, parent, parentObject) {
@@ -73,6 +74,7 @@ export class Step {
       this.object = result === argument ? parentObject : new RpcPromise(result) // The constructor would take over the parent's promise.
       if (result instanceof Promise) {
         result.then(value => {
+          this.#isEmpty = !value
           this.owner = ownerOf(value)
           if (!this.owner) {
             this.#own(this.object)
@@ -105,7 +107,7 @@ export class Step {
       } else if (error?.errorCode === notRun && error.code === "overloaded") {
         this.failure = "refused"
       } else {
-        this.hasSucceeded = isPinned(error)
+        this.hasSucceeded = isPinned(error) && !this.#isEmpty
       }
       done(error)
     })
@@ -116,6 +118,11 @@ export class Step {
     const owned = this.#owned
     this.#owned = undefined
     owned?.forEach(value => value?.[Symbol.dispose]?.())
+  }
+
+  /** Releases another step together with this one. */
+  adopt(other) {
+    this.#own({ [Symbol.dispose]: () => other.release() })
   }
 
   #own(value) {

@@ -112,9 +112,15 @@ withFolders("retry goes on with the connection that replaces a disposed one", as
   assert.equal(await result, "root")
 })
 
-for (const code of ["failed", "disconnected"]) {
-  withFolders(`a live outlasts an outage in which its fetch is ${code}`, async ({ root, host }) => {
-    const folder = open(root, "a")
+for (const [name, code, derive = root => open(root, "a")] of [
+  ["fails", "failed"],
+  ["is disconnected", "disconnected"],
+  ["fails in a field", "failed", root => live(live(root, root => ({ folder: root.open("a") })), found => found.folder)],
+  ["is caught", "failed", root => live(root, root => root.open("a").catch(() => null))],
+  ["hangs", "failed", (root, host) => live(root, root => host.openError ? root.save() : root.open("a"))],
+]) {
+  withFolders("a live outlasts an outage in which its fetch " + name, async ({ root, host }) => {
+    const folder = derive(root, host)
     const inner = open(folder, "b")
     await inner.read()
     host.generation++
