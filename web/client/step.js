@@ -7,7 +7,7 @@ export const notRun = "not run" // vat.NotRun
 /** Reports whether a failed call got through to its object. A node gives each error a reason, and refuses calls on a broken reference as not run. */
 export const hasReachedObject = error => error.reason !== undefined && error.errorCode !== notRun
 
-/** Reports whether error is the usual answer to Step.pin: errNoFunction in web/operation.go, or capnweb's for a value in the page. */
+/** Reports whether error is the usual answer to Step.pin: errNoFunction in web/operation.go, or that of capnweb. */
 const isPinned = error => /^(an object of Go is no function|'[^']*' is not a function)/.test(error?.message)
 
 /**
@@ -51,7 +51,7 @@ export class Step {
   unreachableAt = 0 // the tick at which a call didn't get through to the object, unless a later one did
   isExplained = false // it was lost in a method, or in a traced call, which tells the parent itself if that is the cause
   hasAwaitedParent = false // so the result may be a copy of the parent's object, or of a field
-  #isEmpty = false // an async function has returned no object, as after catching an error
+  isLocal = false // the result is a value in the page, such as null or an object whose fields are references
   #owned = [] // undefined after release
 
   constructor(path, parent, parentObject) {
@@ -61,6 +61,7 @@ export class Step {
     try {
       const { result, isDuplicate } = watchDuplicates(() => path(argument))
       this.result = result
+      this.isLocal = !(result instanceof RpcStub || result instanceof Promise)
       const isPromise = result instanceof RpcPromise
       const isField = isPromise && !result[Symbol.dispose]
       if (result instanceof RpcStub && !sources.has(result) && uncounted === before.uncounted) { // An async function returns no stub.
@@ -74,7 +75,7 @@ export class Step {
       this.object = result === argument ? parentObject : new RpcPromise(result) // The constructor would take over the parent's promise.
       if (result instanceof Promise) {
         result.then(value => {
-          this.#isEmpty = !value
+          this.isLocal = !(value instanceof RpcStub)
           this.owner = ownerOf(value)
           if (!this.owner) {
             this.#own(this.object)
@@ -107,7 +108,7 @@ export class Step {
       } else if (error?.errorCode === notRun && error.code === "overloaded") {
         this.failure = "refused"
       } else {
-        this.hasSucceeded = isPinned(error) && !this.#isEmpty
+        this.hasSucceeded = isPinned(error)
       }
       done(error)
     })

@@ -116,6 +116,7 @@ for (const [name, code, derive = root => open(root, "a")] of [
   ["fails", "failed"],
   ["is disconnected", "disconnected"],
   ["fails in a field", "failed", root => live(live(root, root => ({ folder: root.open("a") })), found => found.folder)],
+  ["is caught in a field", "failed", root => live(live(root, async root => ({ a: await root.open("a").catch(() => null) })), found => found.a)],
   ["is caught", "failed", root => live(root, root => root.open("a").catch(() => null))],
   ["hangs", "failed", (root, host) => live(root, root => host.openError ? root.save() : root.open("a"))],
 ]) {
