@@ -49,7 +49,7 @@ func serve(t *testing.T, db database.Database, idle time.Duration) (s *Service, 
 		Name: "room", Methods: chat.RoomMethods(nil, nil),
 		Open: func(context.Context, []byte) (*activation.Server, error) {
 			r := room{keys}
-			return activation.NewServer[chat.RoomServer](chat.RoomMethods, r, r.Wake), nil
+			return activation.NewServer(chat.RoomMethods(nil, r), r.Wake), nil
 		},
 		Blank: func() ([]byte, error) { return ref.Marshal(&chat.Recipe{}) },
 	}
