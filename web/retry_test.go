@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -87,13 +88,17 @@ func TestRetry(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	var loads atomic.Int32
 	nodes := nodetest.New(t)
 	host := nodes.Start("host")
 	_, err := saved.Serve(t.Context(), host, saved.ServeOptions{},
 		saved.KindOf("room", walletapi.Scripted(chat.RoomMethods),
 			func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &countingRoom{Recipe: r}, nil }),
 		saved.KindOf("book", libraryapi.BookMethods,
-			func(context.Context, chat.Recipe) (libraryapi.BookServer, error) {
+			func(ctx context.Context, _ chat.Recipe) (libraryapi.BookServer, error) {
+				if saved.Key(ctx) == "outage" && loads.Add(1) <= 4 {
+					return nil, exc.New(exc.Disconnected, "", "the database is down")
+				}
 				return &book{library: newLibrary()}, nil
 			}))
 	check(err)

@@ -4,8 +4,11 @@ import { findCall, observe, sources, tick } from "./attempt.js"
 
 export const notRun = "not run" // vat.NotRun
 
-/** Reports whether a failed call got through to its object. A node gives each error a reason, and refuses calls on a broken reference as not run. */
-export const hasReachedObject = error => error.reason !== undefined && error.errorCode !== notRun
+/**
+ * Reports whether a failed call got through to its object. A node gives each error a reason, and refuses calls on a broken reference as not run.
+ * So does a durable object whose database is down, but it marks its error.
+ */
+export const hasReachedObject = error => error.reason !== undefined && error.errorCode !== notRun || error.reachedObject === true
 
 /** Reports whether error is the usual answer to Step.pin: errNoFunction in web/operation.go, or that of capnweb. */
 const isPinned = error => /^(an object of Go is no function|'[^']*' is not a function)/.test(error?.message)

@@ -91,6 +91,13 @@ using("library", "a live reference takes keys", async library => {
   assert.equal(await book.read(), "ab")
 })
 
+using("library", "a live is kept while its durable object can't load", async library => {
+  let fetches = 0
+  const book = live(library, library => ++fetches && library.open("outage"))
+  await retryWithKey(book, book => book.write("a"))
+  assert.equal(fetches, 1)
+})
+
 using("library", "errors say what to do", async library => {
   await assert.rejects(retryWithKey(library, library => library.add(1, 2)), { errorCode: unsupported, message: /PublishFor.*wrapper/ })
   await assert.rejects(retryWithKey(library, library => library.open("a").write("b")), { errorCode: unsupported, message: /with live(?!.*PublishFor)/ })

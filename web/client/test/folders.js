@@ -1,5 +1,5 @@
 import { test } from "node:test"
-import { RpcTarget } from "capnweb"
+import { RpcPromise, RpcTarget } from "capnweb"
 import { connect } from "../index.js"
 import { failure } from "../reference.js"
 import { Server } from "./server.js"
@@ -13,6 +13,7 @@ class Host {
   generation = 0 // Incrementing it breaks all folders except the root, as the restart of another node does.
   isFull = false
   openError
+  onProbe // delays the answer to a read of the field "vatwork"
   failures = 0 // how many more calls of flaky, mount or remote fail
 
   count(call) {
@@ -67,6 +68,10 @@ class Folder extends RpcTarget {
     return folder
   }
 
+  get vatwork() {
+    return this.#host.onProbe && new RpcPromise(this.#host.onProbe())
+  }
+
   find(name) {
     return { folder: this.open(name) }
   }
@@ -108,7 +113,10 @@ export function withFolders(name, f) {
   test(name, { timeout: 60_000 }, async t => {
     const host = new Host()
     const server = await new Server(new Folder(host, "root")).start()
-    const send = t.mock.method(WebSocket.prototype, "send")
+    const original = WebSocket.prototype.send
+    const send = t.mock.method(WebSocket.prototype, "send", function (message) {
+      original.call(this, message.replace(/"vatwork-retry:[^"]*",/, "")) // Only a node knows idempotency keys.
+    })
     const root = connect(server.url)
     t.after(() => { root[Symbol.dispose](); return server.stop() })
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict"
-import { connect, live, retry } from "../index.js"
+import { connect, live, retry, retryWithKey } from "../index.js"
 import { withFolders } from "./folders.js"
 
 const open = (parent, name) => live(parent, parent => parent.open(name))
@@ -273,3 +273,20 @@ for (const [name, path] of [
     assert.equal(host.count("close a"), 1)
   })
 }
+
+withFolders("retryWithKey goes on if its live is renewed while it tests the connection", async ({ root, host }) => {
+  let finishFetch
+  const folder = live(root, async root => {
+    const opened = await root.open("a")
+    return host.generation === 0 ? opened : new Promise(resolve => { finishFetch = () => resolve(opened) })
+  })
+  await folder.read()
+  host.generation++
+  host.onProbe = async () => {
+    finishFetch?.()
+    while (finishFetch && host.count("close a") === 0) {
+      await root.read()
+    }
+  }
+  assert.equal(await retryWithKey(folder, folder => folder.read()), "a")
+})
