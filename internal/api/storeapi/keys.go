@@ -32,10 +32,6 @@ func GroupName(kind string) string { return "objects/" + kind }
 // WasServedID is the ID of an exception detail. It marks the NoSuchName of a kind that another member has recently served.
 const WasServedID = 0x93b6e0d47a1c58f2
 
-// ReachedID is the ID of an exception detail. It marks the disconnected error of a call that has reached its durable object, which
-// couldn't run it for the time being. So the caller's reference isn't broken.
-const ReachedID = 0xc4d81f7a2b6e9035
-
 // HostName returns the name under which a node publishes its Host.
 func HostName(node string) string { return "objects@" + node }
 
