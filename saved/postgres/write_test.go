@@ -176,6 +176,9 @@ func TestFunctionNameFollowsDefinition(t *testing.T) {
 // the rows that it changes.
 func TestPlanOfSmallTable(t *testing.T) {
 	admin, address := connect(t)
+	if _, err := admin.Exec(`SELECT pg_stat_force_next_flush()`); err != nil {
+		t.Skip("before PostgreSQL 15, statistics arrive with a delay:", err)
+	}
 	run(t, admin, `CREATE SCHEMA growing`)
 	t.Cleanup(func() { run(t, admin, `DROP SCHEMA growing CASCADE`) })
 	pool := openPool(t, address+" search_path=growing")
@@ -186,10 +189,10 @@ func TestPlanOfSmallTable(t *testing.T) {
 	for range 10 { // The server keeps a plan from the sixth time on.
 		write(t, held[0], "next")
 	}
-	run(t, pool, `INSERT INTO vatwork_entries SELECT 'saved#0', int4send(i), '' FROM generate_series(1, 1000) i`, `BEGIN`)
-	defer run(t, pool, `COMMIT`)
+	run(t, pool, `INSERT INTO vatwork_entries SELECT 'saved#0', int4send(i), '' FROM generate_series(1, 1000) i`)
 	rowsRead := func() (n int) {
-		const count = `SELECT sum(pg_stat_get_xact_tuples_returned(r)) FROM unnest('{vatwork_entries, vatwork_entries_pkey}'::regclass[]) r`
+		const count = `SELECT sum(pg_stat_get_tuples_returned(r) + pg_stat_get_xact_tuples_returned(r)) -- flushed and pending
+			FROM unnest('{vatwork_entries, vatwork_entries_pkey}'::regclass[]) r`
 		if err := pool.QueryRow(count).Scan(&n); err != nil {
 			t.Fatal(err)
 		}
@@ -199,7 +202,7 @@ func TestPlanOfSmallTable(t *testing.T) {
 	if err := held[0].Set(t.Context(), saved.Entry{Key: "x"}); err != nil {
 		t.Fatal(err)
 	}
-	if n := rowsRead() - before; n > 20 {
+	if n := rowsRead() - before; n < 1 || n > 20 {
 		t.Errorf("the server reads %d rows to remove one", n)
 	}
 	wantEntry(t, held[0], "")
