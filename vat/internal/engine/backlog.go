@@ -7,7 +7,8 @@ import (
 
 // A Backlog is a subscription, as the stop of a vat that has forwarded its call sees it.
 type Backlog interface {
-	// Flush reports whether the values that were published before its first call have been delivered. It doesn't wait.
+	// Flush reports, without blocking, whether the backlog has been delivered. The first call fixes the backlog's end, so values
+	// that are published later don't count.
 	Flush() (isDone bool)
 }
 
@@ -39,7 +40,7 @@ func (m *Incoming) AddBacklog(b Backlog) (remove func()) {
 	}
 }
 
-// Flush calls Backlog.Flush for each subscription of a result of WorkOf, and reports whether all are done. A method whose
+// Flush calls Backlog.Flush for each subscription of the method behind w, and reports whether all are done. A method whose
 // subscriptions have ended is never done, because what it does afterwards is ordinary work.
 func (e *Engine) Flush(w Work) (isDone bool) {
 	all := &e.drain.backlogs
