@@ -94,18 +94,7 @@ func TestRevokeLinkDuringFailover(t *testing.T) {
 				longtests.Extra(t)
 			}
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-				for _, name := range []string{"store", "standby"} {
-					sim.Deploy(name, func(_ context.Context, node *vatwork.Node) error {
-						go func() { // On the standby, Open waits.
-							if store, err := saved.Open(node.Context(), node, saved.Options{Shared: sim.Database(node)}); err == nil {
-								<-node.Vat().Done()
-								store.Close()
-							}
-						}()
-						return nil
-					})
-					time.Sleep(2 * time.Second)
-				}
+				deployStores(sim)
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 				app, hall, heard := sim.Start("app"), new(room), new(hearer)
@@ -131,4 +120,47 @@ func TestRevokeLinkDuringFailover(t *testing.T) {
 			})
 		})
 	}
+}
+
+// deployStores starts the node "store" with the saved references, and the node "standby", which waits to take them over.
+func deployStores(sim *nodetest.Simulation) {
+	for _, name := range []string{"store", "standby"} {
+		sim.Deploy(name, func(_ context.Context, node *vatwork.Node) error {
+			go func() { // On the standby, Open waits.
+				if store, err := saved.Open(node.Context(), node, saved.Options{Shared: sim.Database(node)}); err == nil {
+					<-node.Vat().Done()
+					store.Close()
+				}
+			}()
+			return nil
+		})
+		time.Sleep(2 * time.Second)
+	}
+}
+
+// TestRevokeAfterTakeover revokes a link at the store's next node, while the object's node still has a session with the previous one.
+func TestRevokeAfterTakeover(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		deployStores(sim)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		app, hall, heard := sim.Start("app"), new(room), new(hearer)
+		host := sim.Start("host", func(cfg *vatwork.Config) { cfg.Limits.Probe = 20 * time.Second })
+		noError(t, serveRooms(ctx, host, "room", saved.ServeOptions{}, func() *room { return hall }))
+		uri, err := saved.SaveLink(ctx, app, "room", "hall")
+		noError(t, err)
+		go saved.Live[api.Receiver](app, uri).Subscribe(ctx, api.NewReceiver(heard))
+		time.Sleep(time.Second)
+		hall.news.Publish(1)
+		time.Sleep(time.Second)
+
+		sim.Partition("store")
+		sim.Kill(sim.Node("store"))
+		noError(t, vat.Retry(ctx, func() error { return saved.RevokeLink(ctx, app, uri) }))
+		hall.news.Publish(2)
+		time.Sleep(time.Second)
+		if got := heard.latest.Load(); got != 1 {
+			t.Errorf("the holder's latest value is %d, want the one from before RevokeLink", got)
+		}
+	})
 }

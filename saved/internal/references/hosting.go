@@ -41,6 +41,7 @@ func (s *Store) withdrawLinks() {
 func (s *Store) keepHolding(ctx context.Context) {
 	for ctx.Err() == nil {
 		l := s.database()
+		s.startSettling(l)
 		select {
 		case <-ctx.Done():
 			return
@@ -58,7 +59,7 @@ func (s *Store) keepHolding(ctx context.Context) {
 				return err
 			}
 			s.revoking.Lock()
-			s.lease.Store(s.newLease(held))
+			s.beginLease(held)
 			s.revoking.Unlock()
 			return nil
 		})

@@ -37,6 +37,9 @@ func (s *Store) revokeAndWait(ctx context.Context, digests ...digest) error {
 	if err := s.inUse.awaitCanceled(ctx, ended...); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
+	if err := s.awaitSettled(ctx); err != nil {
+		return errcode.Annotate("saved: Revoke", err)
+	}
 	return nil
 }
 
