@@ -122,12 +122,15 @@ func TestRevokeLinkDuringFailover(t *testing.T) {
 	}
 }
 
-// deployStores starts the node "store" with the saved references, and the node "standby", which waits to take them over.
-func deployStores(sim *nodetest.Simulation) {
+// deployStores starts the node "store" with the saved references, and the node "standby", which waits to take them over. The channel
+// gets each store when it has opened.
+func deployStores(sim *nodetest.Simulation) <-chan *saved.Store {
+	opened := make(chan *saved.Store, 2)
 	for _, name := range []string{"store", "standby"} {
 		sim.Deploy(name, func(_ context.Context, node *vatwork.Node) error {
 			go func() { // On the standby, Open waits.
 				if store, err := saved.Open(node.Context(), node, saved.Options{Shared: sim.Database(node)}); err == nil {
+					opened <- store
 					<-node.Vat().Done()
 					store.Close()
 				}
@@ -136,12 +139,33 @@ func deployStores(sim *nodetest.Simulation) {
 		})
 		time.Sleep(2 * time.Second)
 	}
+	return opened
 }
 
 // TestRevokeAfterTakeover revokes a link at the store's next node, while the object's node still has a session with the previous one.
 func TestRevokeAfterTakeover(t *testing.T) {
+	losePower := func(sim *nodetest.Simulation) {
+		sim.Partition("store")
+		sim.Kill(sim.Node("store"))
+	}
+	t.Run("the previous node loses power", func(t *testing.T) { revokeAfter(t, losePower) })
+	t.Run("and the host's connections to the next one are reset", func(t *testing.T) {
+		revokeAfter(t, func(sim *nodetest.Simulation) {
+			losePower(sim)
+			time.Sleep(14 * time.Second)
+			sim.Reset("standby")
+		})
+	})
+	t.Run("the database hangs for the previous node", func(t *testing.T) {
+		revokeAfter(t, func(sim *nodetest.Simulation) { sim.BreakDatabase(nodetest.DatabaseHangs, "store") })
+	})
+}
+
+// revokeAfter revokes a link as soon as the standby has the store.
+func revokeAfter(t *testing.T, fault func(*nodetest.Simulation)) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-		deployStores(sim)
+		opened := deployStores(sim)
+		<-opened
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		app, hall, heard := sim.Start("app"), new(room), new(hearer)
@@ -154,13 +178,13 @@ func TestRevokeAfterTakeover(t *testing.T) {
 		hall.news.Publish(1)
 		time.Sleep(time.Second)
 
-		sim.Partition("store")
-		sim.Kill(sim.Node("store"))
-		noError(t, vat.Retry(ctx, func() error { return saved.RevokeLink(ctx, app, uri) }))
+		fault(sim)
+		store := <-opened
+		noError(t, vat.Retry(ctx, func() error { return store.Revoke(ctx, uri) }))
 		hall.news.Publish(2)
 		time.Sleep(time.Second)
 		if got := heard.latest.Load(); got != 1 {
-			t.Errorf("the holder's latest value is %d, want the one from before RevokeLink", got)
+			t.Errorf("the holder's latest value is %d, want the one from before Revoke", got)
 		}
 	})
 }

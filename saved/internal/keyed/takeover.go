@@ -2,37 +2,43 @@ package keyed
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
 // SettleTakeover implements storeapi.HostServer.
-func (s *Service) SettleTakeover(ctx context.Context, name string) error {
+func (s *Service) SettleTakeover(ctx context.Context, name string) (isSettled bool, _ error) {
 	vat.Go(ctx)
 	if err := s.admitCaller(ctx); err != nil {
-		return err
+		return false, err
 	}
 	directory := s.Node.Directory()
 	defer directory.Release()
 	records, err := names.List(ctx, directory)
 	if err != nil {
-		return err
+		return false, err
 	}
-	previous := s.Failed() // A failed member is no longer listed in its groups, but its session can still be open.
+	previous := map[transport.VatID]names.State{}
+	for _, node := range s.Failed() { // Its names may be forgotten while its session is still open.
+		previous[transport.VatID(node)] = names.Gone
+	}
 	for _, r := range records {
-		if r.Name == name {
-			previous = append(previous, string(r.Holder))
+		if r.Name == name && r.Holder != vat.Caller(ctx).ID {
+			previous[r.Holder] = r.State // It is live until that node has canceled its calls.
 		}
 	}
+	isSettled = previous[s.vat.ID()] != names.Live
 	var probing sync.WaitGroup
 	for _, session := range s.vat.Sessions() {
-		if !session.IsOpen || session.Peer == vat.Caller(ctx).ID || !slices.Contains(previous, string(session.Peer)) {
+		state, ok := previous[session.Peer]
+		if !ok || !session.IsOpen {
 			continue
 		}
+		isSettled = isSettled && state != names.Live
 		s.vat.Suspect(session.Peer, "another node has taken over the saved references")
 		answer := s.vat.Bootstrap(ctx, session.Peer)
 		probing.Go(func() {
@@ -42,5 +48,5 @@ func (s *Service) SettleTakeover(ctx context.Context, name string) error {
 	}
 	probing.Wait()
 	parts.Of(s.vat).AwaitTurns()
-	return context.Cause(ctx)
+	return isSettled, context.Cause(ctx)
 }

@@ -40,8 +40,12 @@ func (s *Store) withdrawLinks() {
 // keepHolding takes the shared database again whenever it was lost, until ctx ends.
 func (s *Store) keepHolding(ctx context.Context) {
 	for ctx.Err() == nil {
-		l := s.database()
-		s.startSettling(l)
+		l, t := s.database(), s.takeover.Load()
+		s.tasks.Go(func() {
+			ctx, end := lease.Bind(ctx, l.Lost)
+			defer end(nil)
+			s.settle(ctx, t)
+		})
 		select {
 		case <-ctx.Done():
 			return
@@ -52,7 +56,8 @@ func (s *Store) keepHolding(ctx context.Context) {
 		if err := s.Node.Withdraw(ctx, s.name()); err != nil && ctx.Err() == nil {
 			s.Logger.Error("cannot withdraw the name of the saved references", "err", err)
 		}
-		_ = s.leave(l, lease.ErrElsewhere) // The database is lost already, so an error says nothing new.
+		s.inUse.endLinks(lease.ErrElsewhere) // before leave withdraws the name that the next node's takeover watches
+		_ = s.leave(l, lease.ErrElsewhere)   // The database is lost already, so an error says nothing new.
 		s.retryAndLog(ctx, "cannot take the saved references again", func() error {
 			held, err := s.Shared.Hold(ctx, string(s.Node.Vat().ID()))
 			if err != nil {
@@ -105,7 +110,7 @@ func (s *Store) leave(l *lease.Lease, why error) error {
 	s.inUse.endAll(why)
 	until := time.Now().Add(lease.Patience)
 	// The next host can't revoke calls that wait at an object by key, or references that narrowed calls have returned.
-	s.inUse.endWhere(why, func(a *access) bool { return a.isLink })
+	s.inUse.endLinks(why)
 	defer s.inUse.endWhere(why, func(a *access) bool { return len(a.terms.Methods) > 0 })
 	ctx, cancel := context.WithDeadline(s.Node.Context(), until)
 	defer cancel()

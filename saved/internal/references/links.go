@@ -85,7 +85,7 @@ func (l linksServer) RevokeAll(ctx context.Context, kind, key string) error {
 		if err != nil {
 			return err
 		}
-		if err := l.store.revokeAndWait(ctx, all...); err != nil || len(all) == 0 {
+		if err := l.store.revokeAndWaitAt(ctx, func(k string) bool { return k == kind }, all); err != nil || len(all) == 0 {
 			return err
 		}
 	}

@@ -30,6 +30,11 @@ type removal struct {
 // revokeAndWait revokes references, and waits until none of their calls can begin at any node. If they are already gone,
 // it waits for earlier revocations: the caller may be repeating one.
 func (s *Store) revokeAndWait(ctx context.Context, digests ...digest) error {
+	return s.revokeAndWaitAt(ctx, s.linkedKinds(ctx, digests), digests)
+}
+
+// revokeAndWaitAt is like revokeAndWait. isLinked matches the kinds of durable objects that the references may lead to.
+func (s *Store) revokeAndWaitAt(ctx context.Context, isLinked func(kind string) bool, digests []digest) error {
 	ended, err := s.revoke(ctx, ErrRevoked, digests...)
 	if err != nil {
 		return err
@@ -37,7 +42,7 @@ func (s *Store) revokeAndWait(ctx context.Context, digests ...digest) error {
 	if err := s.inUse.awaitCanceled(ctx, ended...); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
-	if err := s.awaitSettled(ctx); err != nil {
+	if err := s.awaitSettled(ctx, isLinked); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
 	return nil

@@ -3,88 +3,155 @@ package references
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
-// A store can cancel only the calls that it has forwarded itself. If its previous node has gone silent, that node's calls, such as
-// subscriptions, run on at each object's node until their session ends, which can be later than the takeover. So revocations wait
-// for the takeover to settle.
+// A takeover tracks where the calls of a shared store's previous nodes have ended.
+//
+// A store can cancel only the calls that it has forwarded itself. Those of a previous node, such as subscriptions, continue until
+// it notices that its lease has expired, or until their session ends. Either can be later than the takeover, so revocations wait.
+type takeover struct {
+	listed chan struct{} // closed when hosts is complete
+	hosts  map[transport.VatID]*settlingHost
+}
+
+// A settlingHost is a node that served durable objects at the time of a takeover.
+type settlingHost struct {
+	kinds   []string
+	settled chan struct{}
+}
 
 func init() { stop.Declare(stop.Background, storeapi.HostMethods(nil, nil), "settleTakeover") }
 
-// settleTakeover returns when each node with durable objects has checked its sessions with the store's previous nodes. It skips those
-// that are unreachable or of an earlier release, which would otherwise block the revocation of all references.
-func (s *Store) settleTakeover(ctx context.Context) {
+// settle fills in t, and asks its hosts until they have settled, or ctx is done.
+func (s *Store) settle(ctx context.Context, t *takeover) {
 	directory := s.Node.Directory()
 	defer directory.Release()
-	records, err := names.List(ctx, directory)
-	if err != nil {
-		return // This node is closing, or has lost the store.
+	records, _ := names.List(ctx, directory) // It fails only if ctx is done, or the node has closed.
+	if ctx.Err() != nil {
+		return
 	}
-	name := storeapi.LinksName(s.name())
-	var previous []transport.VatID // Their own calls end with their lease.
+	t.hosts = map[transport.VatID]*settlingHost{}
 	for _, r := range records {
-		if r.Name == name && r.Holder != s.Node.Vat().ID() {
-			previous = append(previous, r.Holder)
+		if kind, ok := strings.CutPrefix(r.Name, storeapi.GroupName("")); ok && r.State == names.Live {
+			if t.hosts[r.Holder] == nil {
+				t.hosts[r.Holder] = &settlingHost{settled: make(chan struct{})}
+			}
+			t.hosts[r.Holder].kinds = append(t.hosts[r.Holder].kinds, kind)
 		}
 	}
+	close(t.listed)
 	var asking sync.WaitGroup
-	for _, r := range records {
-		if r.State != names.Live || r.Name != storeapi.HostName(string(r.Holder)) || slices.Contains(previous, r.Holder) {
-			continue
-		}
+	defer asking.Wait()
+	for node, h := range t.hosts {
 		asking.Go(func() {
-			if host, err := vatwork.Lookup[storeapi.Host](ctx, s.Node, r.Name); err == nil {
-				defer host.Release()
-				_ = host.SettleTakeover(ctx, name)
+			pauses := clock.Backoff{First: 10 * time.Millisecond, Max: time.Second}
+			for s.isUnsettled(ctx, node) && pauses.Sleep(ctx) {
+			}
+			if ctx.Err() == nil {
+				close(h.settled)
 			}
 		})
 	}
-	asking.Wait()
 }
 
-// startSettling settles the takeover of the lease l in the background.
-func (s *Store) startSettling(l *lease.Lease) {
-	settled := *s.settled.Load()
-	s.tasks.Go(func() {
-		ctx, end := lease.Bind(s.running, l.Lost)
-		defer end(nil)
-		if s.settleTakeover(ctx); ctx.Err() == nil {
-			close(settled)
+// isUnsettled asks a node once. One that is unreachable or of an earlier release counts as settled, because it would otherwise
+// block revocations for the objects of all other nodes.
+func (s *Store) isUnsettled(ctx context.Context, node transport.VatID) bool {
+	finding, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	host, err := vatwork.Lookup[storeapi.Host](finding, s.Node, storeapi.HostName(string(node)))
+	if err != nil {
+		return false
+	}
+	defer host.Release()
+	isSettled, err := host.SettleTakeover(ctx, storeapi.LinksName(s.name()))
+	if err != nil {
+		return exc.IsType(err, exc.Disconnected) || exc.IsType(err, exc.Overloaded)
+	}
+	return !isSettled
+}
+
+// linkedKinds returns a filter for the kinds of durable objects that the references lead to. For a reference that is gone or
+// unreadable, it matches all kinds: a previous node may have removed it, and then failed to cancel its calls.
+func (s *Store) linkedKinds(ctx context.Context, digests []digest) func(kind string) bool {
+	if len(digests) == 0 || s.takeover.Load().isOver() {
+		return anyKind
+	}
+	var kinds []string
+	for _, d := range digests {
+		r, err := s.read(ctx, d)
+		if err != nil {
+			return anyKind
 		}
-	})
+		t, err := s.readTarget(ctx, string(r.Object))
+		if err != nil {
+			return anyKind
+		}
+		if t.byKey != nil {
+			kinds = append(kinds, t.byKey.Kind)
+		}
+	}
+	return func(kind string) bool { return slices.Contains(kinds, kind) }
 }
 
-// awaitSettled waits until no calls of the store's previous nodes can run.
-func (s *Store) awaitSettled(ctx context.Context) error {
-	if s.Shared == nil {
+func anyKind(string) bool { return true }
+
+func (t *takeover) isOver() bool { return t.next(anyKind) == nil }
+
+// next returns the next step that revocations for the matching kinds wait for, or nil. t is nil if the store isn't shared.
+func (t *takeover) next(matches func(kind string) bool) <-chan struct{} {
+	if t == nil {
 		return nil
 	}
-	l, settled := s.database(), *s.settled.Load()
+	if !isClosed(t.listed) {
+		return t.listed
+	}
+	for _, h := range t.hosts {
+		if !isClosed(h.settled) && slices.ContainsFunc(h.kinds, matches) {
+			return h.settled
+		}
+	}
+	return nil
+}
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-settled: // even if ctx is done
-		return nil
+	case <-c:
+		return true
 	default:
+		return false
 	}
-	select {
-	case <-settled:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-s.running.Done():
-		return errClosed
-	case <-l.Lost.Done():
-		return lease.ErrElsewhere
-	case <-time.After(lease.Patience):
-		return exception.Disconnected("new calls are refused, but not all nodes have confirmed that those through the store's previous node are canceled")
+}
+
+// awaitSettled waits until no calls of the store's previous nodes can run on the matching kinds.
+func (s *Store) awaitSettled(ctx context.Context, matches func(kind string) bool) error {
+	l, t, timeout := s.database(), s.takeover.Load(), time.After(lease.Patience)
+	for step := t.next(matches); step != nil; step = t.next(matches) {
+		select {
+		case <-step:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-s.running.Done():
+			return errClosed
+		case <-l.Lost.Done():
+			return lease.ErrElsewhere
+		case <-timeout:
+			return exception.Disconnected("new calls are refused, but not all nodes have confirmed that those through the store's previous node are canceled")
+		}
 	}
+	return nil
 }

@@ -255,6 +255,9 @@ func (u *inUse) stopExpiries() {
 	}
 }
 
+// endLinks ends the use of the references that lead to durable objects.
+func (u *inUse) endLinks(err error) { u.endWhere(err, func(a *access) bool { return a.isLink }) }
+
 // endWhere ends the use of the references that match.
 func (u *inUse) endWhere(err error, matches func(*access) bool) {
 	var found []digest
