@@ -188,3 +188,25 @@ func revokeAfter(t *testing.T, fault func(*nodetest.Simulation)) {
 		}
 	})
 }
+
+// TestRevokeWhilePreviousStoreCloses has the previous node lose its lease while its Close waits for OnHost.
+func TestRevokeWhilePreviousStoreCloses(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, first, second := t.Context(), sim.Start("first"), sim.Start("second")
+		noError(t, serveRooms(ctx, second, "room", saved.ServeOptions{}, func() *room { return new(room) }))
+		revoked := make(chan struct{})
+		previous, err := saved.Open(ctx, first, saved.Options{Shared: sim.Database(first), OnHost: func(context.Context) { <-revoked }})
+		noError(t, err)
+		defer previous.Close()
+		defer close(revoked)
+		uri, err := previous.SaveKey(ctx, "room", "hall")
+		noError(t, err)
+
+		go previous.Close()
+		sim.BreakDatabase(nodetest.DatabaseDown, "first")
+		store, err := saved.Open(ctx, second, saved.Options{Shared: sim.Database(second)})
+		noError(t, err)
+		defer store.Close()
+		noError(t, store.Revoke(ctx, uri))
+	})
+}

@@ -28,7 +28,7 @@ func (s *Service) SettleTakeover(ctx context.Context, name string) (isSettled bo
 	}
 	for _, r := range records {
 		if r.Name == name && r.Holder != vat.Caller(ctx).ID {
-			previous[r.Holder] = r.State // It is live until that node has canceled its calls.
+			previous[r.Holder] = r.State // A node that has lost its lease cancels its calls, and then withdraws the name.
 		}
 	}
 	isSettled = previous[s.vat.ID()] != names.Live

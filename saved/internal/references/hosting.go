@@ -73,6 +73,22 @@ func (s *Store) keepHolding(ctx context.Context) {
 	}
 }
 
+// awaitTasks waits for the tasks of a closing store. OnHost can outlast the lease, and must not delay the next node's takeover then.
+func (s *Store) awaitTasks() {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.tasks.Wait()
+	}()
+	select {
+	case <-done:
+	case <-s.database().Taken():
+		s.inUse.endLinks(errClosed)
+		s.withdrawLinks()
+		<-done
+	}
+}
+
 // callOnHost calls Options.OnHost for the time in which this node has the entries.
 func (s *Store) callOnHost() {
 	if s.OnHost == nil {
