@@ -189,7 +189,7 @@ func revokeAfter(t *testing.T, fault func(*nodetest.Simulation)) {
 	})
 }
 
-// TestRevokeWhilePreviousStoreCloses has the previous node lose its lease while its Close waits for OnHost.
+// TestRevokeWhilePreviousStoreCloses checks that Revoke succeeds after a failover, while the old node's Close still waits for OnHost.
 func TestRevokeWhilePreviousStoreCloses(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		ctx, first, second := t.Context(), sim.Start("first"), sim.Start("second")

@@ -10,7 +10,7 @@ import (
 	"github.com/vatwork/vatwork/vat/names"
 )
 
-// SettleTakeover implements storeapi.HostServer.
+// SettleTakeover implements storeapi.HostServer. It reports whether the calls from a reference store's old node have ended here.
 func (s *Service) SettleTakeover(ctx context.Context, name string) (isSettled bool, _ error) {
 	vat.Go(ctx)
 	if err := s.admitCaller(ctx); err != nil {

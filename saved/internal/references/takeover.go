@@ -19,7 +19,7 @@ import (
 	"github.com/vatwork/vatwork/vat/names"
 )
 
-// A takeover tracks where the calls of a shared store's previous nodes have ended.
+// A takeover tracks which nodes have confirmed, after a failover, that the calls forwarded by the store's old node have ended.
 //
 // A store can cancel only the calls that it has forwarded itself. Those of a previous node, such as subscriptions, continue until
 // it notices that its lease has expired, or until their session ends. Either can be later than the takeover, so revocations wait.
