@@ -4,17 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/names"
 )
 
 // TestRevokeEndsSubscription publishes a value as soon as Revoke has returned, which no subscriber with that link may get.
@@ -209,4 +212,56 @@ func TestRevokeWhilePreviousStoreCloses(t *testing.T) {
 		defer store.Close()
 		noError(t, store.Revoke(ctx, uri))
 	})
+}
+
+// TestRevokeAfterCanceledOpen cancels Open after it has published the name of its links. The next store's Revoke doesn't wait
+// for that node, and the canceled Open doesn't wait for an unreachable member.
+func TestRevokeAfterCanceledOpen(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, first, second := t.Context(), sim.Start("first"), sim.Start("second")
+		noError(t, serveRooms(ctx, second, "room", saved.ServeOptions{}, func() *room { return new(room) }))
+		sim.Degrade(0, 50*time.Millisecond) // Each name takes a round trip, so there is time to cancel between two of them.
+		opening, cancel := context.WithCancel(ctx)
+		defer cancel()
+		opened := make(chan error, 1)
+		go func() {
+			_, err := saved.Open(opening, first, saved.Options{Shared: sim.Database(first)})
+			opened <- err
+		}()
+		awaitLinksName(t, first)
+		sim.Partition("second")
+		cancel()
+		select {
+		case err := <-opened:
+			if err == nil {
+				t.Fatal("a canceled Open has succeeded")
+			}
+		case <-time.After(time.Second):
+			t.Fatal("a canceled Open waits for an unreachable member")
+		}
+
+		sim.Heal()
+		store, err := saved.Open(ctx, second, saved.Options{Shared: sim.Database(second)})
+		noError(t, err)
+		defer store.Close()
+		uri, err := store.SaveKey(ctx, "room", "hall")
+		noError(t, err)
+		noError(t, store.Revoke(ctx, uri))
+	})
+}
+
+// awaitLinksName waits until node lists the name of a store's links.
+func awaitLinksName(t *testing.T, node *vatwork.Node) {
+	t.Helper()
+	directory := node.Directory()
+	defer directory.Release()
+	for range 1000 {
+		records, err := names.List(t.Context(), directory)
+		noError(t, err)
+		if slices.ContainsFunc(records, func(r names.Record) bool { return strings.HasPrefix(r.Name, storeapi.LinksName("")) }) {
+			return
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	t.Fatal("no store has published its links")
 }
