@@ -34,7 +34,7 @@ func (r blockingRoom) Say(ctx context.Context, _ string) (uint32, error) {
 }
 
 // TestRevokeAfterFailover pauses the process that has the store while it forwards a call. When the next store's Revoke
-// returns, that call is canceled.
+// returns, that call is canceled. It can't run in parallel with TestTakeOver, which uses the same store.
 func TestRevokeAfterFailover(t *testing.T) {
 	longtests.Slow(t)
 	_, address := connect(t)
