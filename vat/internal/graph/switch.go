@@ -78,9 +78,15 @@ func (e *Embargo) giveUp() {
 
 // Lift ends e, because the marker has reached the end of the old route. If err is
 // not nil, the marker was lost, and earlier messages may be lost, too. Then the reference is broken.
+//
+// Lift is idempotent, because the recovery from a panic in the same turn calls it again.
 func (e *Embargo) Lift(err error) {
-	e.Ref.activeEmbargo = nil
 	next := e.next
+	if next == nil {
+		return
+	}
+	e.Ref.Changing() // A panic from here on breaks the reference.
+	e.next, e.Ref.activeEmbargo = nil, nil
 	if p, ok := next.(Passage); ok {
 		// The marker came out where p leads now. p may lead elsewhere later.
 		next = p.Next().Hold()

@@ -137,6 +137,23 @@ func TestLostMarkerBreaksReference(t *testing.T) {
 	}
 }
 
+// TestLiftAfterPanic lifts an embargo again after its reference was abandoned, as the recovery from a panic does.
+func TestLiftAfterPanic(t *testing.T) {
+	var log []string
+	g := &Graph{}
+	before, after := &place{name: "old", holds: 1}, &place{name: "new", holds: 1}
+	r := g.NewAt(before)
+	r.Put(&message{"first", &log})
+	r.SwitchHere(entry{after})
+	before.markers[0].Lift(nil)
+	wantRef, wantRoute, failure := r.holds, after.holds, errors.New("panic")
+	r.Abandon(failure)
+	before.markers[0].Lift(failure)
+	if r.holds != wantRef || after.holds != wantRoute {
+		t.Errorf("the reference has %d holds and its new route %d, want %d and %d", r.holds, after.holds, wantRef, wantRoute)
+	}
+}
+
 func TestReferenceToItselfIsBroken(t *testing.T) {
 	var log []string
 	g := &Graph{}
