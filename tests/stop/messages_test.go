@@ -67,7 +67,11 @@ func TestStopFinishesSaga(t *testing.T) {
 				})))
 				var stops sync.WaitGroup
 				if stopping == "both" {
-					stops.Go(func() { s.closeWithin(4*time.Second, two) })
+					stops.Go(func() {
+						// An idle node stays only for a stop that it has heard of. By now it has, and is between two messages.
+						time.Sleep(150 * time.Millisecond)
+						s.closeWithin(4*time.Second, two)
+					})
 				}
 				s.closeWithin(4*time.Second, one)
 				stops.Wait()
