@@ -68,7 +68,7 @@ func TestStopFinishesSaga(t *testing.T) {
 				var stops sync.WaitGroup
 				if stopping == "both" {
 					stops.Go(func() {
-						// An idle node stays only for a stop that it has heard of. By now it has, and is between two messages.
+						// Wait until node two knows that node one is stopping, and is idle between two messages.
 						time.Sleep(150 * time.Millisecond)
 						s.closeWithin(4*time.Second, two)
 					})
