@@ -74,7 +74,8 @@ func (v *Vat) spawnIn() (*Vat, *actors.Scope) { return v, nil }
 //
 // An actor stops when it is told to ([Actor.Stop], [Stop]), when its policy gives up, when its parent's instance stops,
 // or when its last reference in all vats is released or garbage collected, and its calls have finished. Actors with
-// [KeepAlive], and children that a constructor has spawned, need no reference to stay alive.
+// [KeepAlive], and children that a constructor has spawned, need no reference to stay alive. A method that
+// returns the reference, and doesn't keep it, should use [Give].
 //
 // When an instance stops, its running methods' contexts are canceled. Once they have returned, its children stop,
 // newest first, and then its Shutdown() method runs, if it has one. Only then does the next instance start, or does

@@ -50,6 +50,7 @@ func Broken(err error) Ref { return newRef(engine.Broken(err)) }
 func (x Ref) IsValid() bool { return x.inner() != nil }
 
 // Release releases x, and all copies of it, now. Otherwise, the garbage collector does so some time after the last use.
+// To release a reference that a method returns, use vat.Give.
 func (x Ref) Release() { x.inner().Release() }
 
 // IsSame reports whether x and y refer to the same object. It may be false for equal references: call Resolve on both

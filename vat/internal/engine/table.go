@@ -19,6 +19,8 @@ type Table struct {
 	// MayBeDeep is set by writers that can't rule out more than LeastDepth levels. Only such messages are measured.
 	MayBeDeep bool
 
+	hasClients bool // see Incoming.UseClients
+
 	// The budget limits the memory for values read from a message. A list of a million empty structs takes a few bytes in a
 	// message, and any number of pointers may lead to the same text.
 	isExtended bool // used has been reduced by the share that depends on the message's size
@@ -62,13 +64,21 @@ func (t *Table) bind(e *Engine) {
 			t.Refs[i].state.Or(isOfMessage)
 			t.Refs[i].e.Store(e)
 		}
+		if x := t.Refs[i]; x != r && r.isReleased() && (r.own == nil || x.err != nil) { // x would hide that from isLost.
+			x.Release()
+			t.Refs[i] = Broken(errReleased)
+		}
 		t.Refs[i].enterLoop()
 	}
 }
 
 // isLost reports whether r, which is bound, was released before its message could hold the object. It runs in a turn.
 func (r *Ref) isLost() bool {
-	return r.to == releasedTarget || r.err == nil && r.state.Load()&(isReleased|isInLoop) == isReleased
+	if r.err != nil {
+		return r.err == errReleased
+	}
+	state := r.state.Load()
+	return state&isReleased != 0 && (state&isInLoop == 0 || r.to == releasedTarget)
 }
 
 // Add returns the pointer for r.

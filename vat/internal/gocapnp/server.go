@@ -92,8 +92,7 @@ func Args(c engine.Served) capnp.Struct {
 type returner struct{ *engine.Incoming }
 
 func (r returner) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
-	e, _ := r.Serving()
-	r.SetCaps(e.Clients.Targets)
+	r.UseClients()
 	return r.Incoming.AllocResults(size)
 }
 
