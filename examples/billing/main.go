@@ -1,5 +1,6 @@
 // Command billing runs some jobs, and follows their feed to bill each one that has finished. Whatever crashes in between, no job is left out, and none is
-// billed twice. With -report, it also keeps a SQL table of the jobs current (report.go).
+// billed twice. It then issues an invoice for the sum, which charges the customer's account when it is due (invoice.go). With -report, it also keeps a SQL
+// table of the jobs current (report.go).
 package main
 
 import (
@@ -26,9 +27,15 @@ var (
 	byState = saved.IndexOf(jobs, "state", 1, func(j jobapi.Status) []saved.IndexKey { return []saved.IndexKey{{j.State}} })
 )
 
+var kinds = []saved.AnyKind{
+	saved.Implement(jobs, jobapi.JobMethods, openJob),
+	saved.Implement(ledgers, jobapi.BooksMethods, openBooks),
+	saved.Implement(invoices, InvoiceMethods, openInvoice),
+	saved.Implement(accounts, AccountMethods, openAccount),
+}
+
 func serve(ctx context.Context, node *vatwork.Node) (*saved.Service, error) {
-	return saved.Serve(ctx, node, saved.ServeOptions{},
-		saved.Implement(jobs, jobapi.JobMethods, openJob), saved.Implement(ledgers, jobapi.BooksMethods, openBooks))
+	return saved.Serve(ctx, node, saved.ServeOptions{}, kinds...)
 }
 
 func main() {
@@ -67,7 +74,13 @@ func run(ctx context.Context, database string) (err error) {
 	if err != nil {
 		return errors.Join(err, context.Cause(ctx))
 	}
-	fmt.Printf("billed %d jobs for %d cents\n", after.Jobs-before.Jobs, after.Cents-before.Cents)
+	cents := int64(after.Cents - before.Cents)
+	fmt.Printf("billed %d jobs for %d cents\n", after.Jobs-before.Jobs, cents)
+	owed, err := charge(ctx, node, "ada", cents)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("ada owes %d cents\n", owed)
 	if database == "" {
 		return nil
 	}
@@ -77,6 +90,24 @@ func run(ctx context.Context, database string) (err error) {
 	}
 	defer db.Close()
 	return report(ctx, node, db)
+}
+
+// charge issues an invoice that is due at once. It returns what the customer owes when the charge has reached the account.
+func charge(ctx context.Context, node vatwork.Finder, customer string, cents int64) (owed int64, err error) {
+	account := accounts.At(node, customer)
+	before, err := account.Owed(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if err := invoices.At(node, rand.Text()).Issue(ctx, customer, cents, 0); err != nil {
+		return 0, err
+	}
+	for {
+		if owed, err = account.Owed(ctx); err != nil || owed >= before+cents {
+			return owed, err
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
 }
 
 // awaitJobs returns the balance when the books have a number of jobs.

@@ -1,72 +1,19 @@
-// Command mixed uses both kinds of generated code in one program. Its old part, in old.go, uses the code of capnpc-go, and its new part
-// the code of vatgen. They pass references and structs to each other.
+// Command mixed uses Vatwork together with code that wasn't written for it. It has three independent parts:
+//
+//   - twoparty.go calls a standard Cap'n Proto peer, and is called by one. The directories cpp and python have such peers in other languages.
+//   - capnpc.go passes references and structs between the code of capnpc-go and that of vatgen.
+//   - protoactor.go lets plain protoactor-go actors serve and call objects.
 package main
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log"
-
-	"capnproto.org/go/capnp/v3"
-
-	"github.com/vatwork/vatwork/examples/mixed/shop"
-	"github.com/vatwork/vatwork/examples/mixed/shop/capnpgo"
-	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/vat"
 )
 
-// sale also serves the interface Shop. It sells at half the price of another shop.
-type sale struct{ at shop.Shop }
-
-func (s sale) Buy(ctx context.Context, order shop.Order) (uint32, error) {
-	total, err := s.at.Buy(ctx, order)
-	return total / 2, err
-}
-
-func run(ctx context.Context, v *vat.Vat) error {
-	// New code calls an old object.
-	seller := vat.FromClient[shop.Shop](v, capnp.Client(capnpgo.Shop_ServerToClient(seller{})))
-	defer seller.Release() // Otherwise go-capnp keeps a goroutine for it until the next garbage collection.
-	coffee := shop.Order{Item: "coffee", Count: 3}
-	total, err := seller.Buy(ctx, coffee)
-	if err != nil {
-		return err
-	}
-	fmt.Println("coffee:", total)
-
-	// Old code calls a new object.
-	client := capnpgo.Shop(vat.ToClient(v, shop.NewShop(sale{seller})))
-	defer client.Release()
-	if total, err = buyTea(ctx, client); err != nil {
-		return err
-	}
-	fmt.Println("tea on sale:", total)
-
-	// An old function gets a new struct.
-	msg, segment := capnp.NewSingleSegmentMessage(nil)
-	defer msg.Release()
-	order, err := capnpgo.NewRootOrder(segment)
-	if err != nil {
-		return err
-	}
-	if err := vat.WriteStruct(v, &coffee, order); err != nil {
-		return err
-	}
-	fmt.Println("coffee again:", price(order))
-	return nil
-}
-
 func main() {
-	network, err := transport.NewMemory().Vat("example", transport.Config{})
-	if err != nil {
-		log.Fatal(err)
-	}
-	v, err := vat.New(vat.Config{Network: network})
-	if err != nil {
-		log.Fatal(err)
-	}
-	if err := errors.Join(run(context.Background(), v), v.Close()); err != nil {
+	ctx := context.Background()
+	if err := errors.Join(twoParty(ctx), bothGenerators(ctx), plainActors(ctx)); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -1,4 +1,5 @@
-// Command stream sends a large file to a client, no faster than the client can receive it.
+// Command stream sends a large file to a client, no faster than the client can receive it. Then it sends prices to two subscribers, of
+// which the slow one skips some (subscription.go). upload.go streams in the other direction.
 package main
 
 import (
@@ -44,6 +45,12 @@ func (c *count) Write(p []byte) (int, error) {
 }
 
 func main() {
+	ctx := context.Background()
+	sendFile(ctx)
+	followPrices(ctx)
+}
+
+func sendFile(ctx context.Context) {
 	large := must(os.CreateTemp("", "stream"))
 	defer os.Remove(large.Name())
 	if err := errors.Join(large.Truncate(256<<20), large.Close()); err != nil {
@@ -54,7 +61,6 @@ func main() {
 	client := start("client", vat.Config{})
 	defer client.Close()
 
-	ctx := context.Background()
 	remote := vat.Bootstrap[files.File](ctx, client, server.ID(), server.Addrs()...)
 	var got count
 	if err := download(ctx, remote, &got); err != nil {

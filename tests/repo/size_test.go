@@ -9,7 +9,7 @@ import (
 // TestHelloWorldIsSmall limits the packages that every program with a node links.
 func TestHelloWorldIsSmall(t *testing.T) {
 	const maxPackages = 171 // of other modules. The standard library's vary with the version of Go.
-	list := exec.Command("go", "list", "-deps", "-f", "{{if not (or .Standard .Module.Main)}}{{.ImportPath}}{{end}}", "./examples/service")
+	list := exec.Command("go", "list", "-deps", "-f", "{{if not (or .Standard .Module.Main)}}{{.ImportPath}}{{end}}", "./examples/service/client")
 	list.Dir = repository(t)
 	list.Env = append(list.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0")
 	out, err := list.Output()
@@ -17,9 +17,9 @@ func TestHelloWorldIsSmall(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(string(out), "google.golang.org/grpc") {
-		t.Error("examples/service links gRPC: go mod why google.golang.org/grpc says why")
+		t.Error("examples/service/client links gRPC: go mod why google.golang.org/grpc says why")
 	}
 	if n := len(strings.Fields(string(out))); n > maxPackages {
-		t.Errorf("examples/service links %d packages of other modules, more than %d", n, maxPackages)
+		t.Errorf("examples/service/client links %d packages of other modules, more than %d", n, maxPackages)
 	}
 }

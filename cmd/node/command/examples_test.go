@@ -3,13 +3,11 @@
 package command
 
 import (
-	"bufio"
 	"errors"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -22,48 +20,27 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
-// TestCallExamples calls the objects of all examples that run until they are stopped.
+// TestCallExamples calls the greeter of examples/service, whose schema vatnode gets from the program.
 func TestCallExamples(t *testing.T) {
-	longtests.Extra(t) // It builds two programs. TestWalkThrough has the same commands.
+	longtests.Extra(t) // It builds a program. TestWalkThrough has the same commands.
 	capnpbugs.SkipIfOff(t)
 	t.Parallel()
 	v := newVillage(t)
-	const examples = "github.com/vatwork/vatwork/examples/"
-	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", v.folder, examples+"service", examples+"saved").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", v.folder, "github.com/vatwork/vatwork/examples/service").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
-	start := func(name string, args ...string) (printed *bufio.Reader, stop func()) {
-		cmd, _, _ := vatnode(t, v.folder, args...)
-		cmd.Path, cmd.Dir, cmd.Stdout, cmd.Stderr = filepath.Join(v.folder, name), v.folder, nil, t.Output()
-		out, err := cmd.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		return bufio.NewReader(out), func() {
-			if err := errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()); err != nil {
-				t.Errorf("%s: %v", name, err)
-			}
-		}
-	}
-
-	_, stop := start("service")
-	defer stop()
-	v.want(exitOK, "greet @0 (name :Text) -> (greeting :Text);", "data/service", "describe", "greeter")
-	v.want(exitOK, `{"greeting": "Hello, world, from the service!"}`, "data/service", "call", "greeter", "greet", `{"name": "world"}`)
-
-	printed, stop := start("saved", "-new", "plans")
-	defer stop()
-	uri, err := printed.ReadString('\n')
-	if err != nil {
+	cmd, _, _ := vatnode(t, v.folder, "--greeting", "Welcome")
+	cmd.Path, cmd.Dir, cmd.Stdout, cmd.Stderr = filepath.Join(v.folder, "service"), v.folder, nil, t.Output()
+	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	uri = strings.TrimSpace(uri)
-	v.want(exitOK, "say @0 (text :Text) -> (number :UInt32);", "data/chat", "describe", uri)
-	v.want(exitOK, `{"number": 1}`, "data/chat", "call", uri, "say", `{"text": "Hello!"}`)
-	v.want(exitOK, `{"title": "plans", "lines": ["Hello!"]}`, "data/service", "call", uri, "read") // through the node of the other example
+	defer func() {
+		if err := errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()); err != nil {
+			t.Errorf("service: %v", err)
+		}
+	}()
+	v.want(exitOK, "greet @0 (name :Text) -> (greeting :Text);", "data/service", "describe", "greeter")
+	v.want(exitOK, `{"greeting": "Welcome, world, from the service!"}`, "data/service", "call", "greeter", "greet", `{"name": "world"}`)
 }
 
 // TestCallPlainServer calls a server that uses only go-capnp, without a node.

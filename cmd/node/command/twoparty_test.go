@@ -159,7 +159,7 @@ func TestPython(t *testing.T) {
 	v := newVillage(t)
 	std := strings.TrimSpace(string(must(exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "capnproto.org/go/capnp/v3").Output())))
 	for _, file := range []string{
-		"../../../examples/twoparty/python/greet.py", "../../../examples/hello/greeting/greeting.capnp", std + "/std/go.capnp",
+		"../../../examples/mixed/python/greet.py", "../../../examples/hello/greeting/greeting.capnp", std + "/std/go.capnp",
 	} {
 		must(0, os.WriteFile(v.data(filepath.Base(file)), must(os.ReadFile(file)), 0o600))
 	}

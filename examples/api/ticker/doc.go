@@ -1,4 +1,4 @@
-// Package ticker has the code that vatgen generates for the subscription example.
+// Package ticker has the code that vatgen generates for the stream example's subscriptions.
 package ticker
 
 //go:generate go run ../../../cmd/vatgen ticker.capnp

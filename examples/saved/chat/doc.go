@@ -1,4 +1,4 @@
-// Package chat has the generated code of chat.capnp, for the saved example.
+// Package chat has the generated code of chat.capnp, for the examples and tests of package saved.
 package chat
 
 //go:generate go run ../../../cmd/vatgen chat.capnp

@@ -1,6 +1,6 @@
 // Command poll serves a live poll, in which each voter has ten votes. It prints a link for each name in its arguments:
 //
-//	go run ./examples/poll ann bob
+//	go run ./examples/web/poll ann bob
 //
 // Open the links in two windows. If you restart it without names, the pages reconnect and keep their votes. To end the poll:
 //

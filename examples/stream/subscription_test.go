@@ -1,18 +1,15 @@
 package main
 
 import (
+	"context"
 	"testing"
-
-	"go.uber.org/goleak"
 
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/vat"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-func Example() {
-	main()
+func Example_followPrices() {
+	followPrices(context.Background())
 	// Output:
 	// Alice gets 100
 	// Bob gets 100

@@ -1,19 +1,14 @@
-// Command twoparty connects a vat with a peer of level 1, and lets each call the other. The peer uses go-capnp's rpc package and the code
-// of capnpc-go. A peer can also use the C++ library, as cpp/greet.c++ does. "vatnode call unix:SOCKET" calls either of them from the
-// command line.
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"net"
 	"os"
 	"path/filepath"
 
 	"github.com/vatwork/vatwork/examples/api/greeting"
-	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -46,20 +41,20 @@ func dial(ctx context.Context, v *vat.Vat, address string) (string, error) {
 	return remote.Greet(ctx, "vat")
 }
 
-func run(ctx context.Context, folder string) (err error) {
-	// Config.Network connects to other vats. This example has none.
-	network, err := transport.NewMemory().Vat("example", transport.Config{})
-	if err != nil {
-		return err
-	}
-	v, err := vat.New(vat.Config{
-		Network: network,
-		Offer:   greeting.NewGreeter(greeter{}),
-	})
+// twoParty connects a vat with a peer of level 1, and lets each call the other. The peer, in twoparty_peer.go, uses go-capnp's rpc package
+// and the code of capnpc-go. A peer can also use the C++ library, as cpp/greet.c++ does. "vatnode call unix:SOCKET" calls either of them
+// from the command line.
+func twoParty(ctx context.Context) (err error) {
+	v, err := vat.New(vat.Config{Offer: greeting.NewGreeter(greeter{})})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
+	folder, err := os.MkdirTemp("", "twoparty")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(folder)
 
 	socket := filepath.Join(folder, "socket")
 	l, done, err := listen(v, socket)
@@ -85,14 +80,4 @@ func run(ctx context.Context, folder string) (err error) {
 	}
 	fmt.Println(text)
 	return <-served
-}
-
-func main() {
-	folder, err := os.MkdirTemp("", "twoparty")
-	if err == nil {
-		err = errors.Join(run(context.Background(), folder), os.RemoveAll(folder))
-	}
-	if err != nil {
-		log.Fatal(err)
-	}
 }

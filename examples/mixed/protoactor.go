@@ -1,15 +1,8 @@
-// Command actors connects plain protoactor actors with objects: one actor answers the calls of an object, and another actor
-// calls that object.
-//
-// The first actor greets callers in pairs, so it answers a request only after the next one has
-// arrived. This works because a waiting call blocks neither the next call nor the mailbox of the
-// actor that made it.
 package main
 
 import (
 	"context"
 	"fmt"
-	"log"
 
 	"github.com/asynkron/protoactor-go/actor"
 
@@ -41,15 +34,15 @@ func (m *matcher) Receive(ctx actor.Context) {
 	}
 }
 
-// greeter serves the interface Greeter by asking an actor.
-type greeter struct {
+// pairGreeter serves the interface Greeter by asking an actor.
+type pairGreeter struct {
 	system  *actor.ActorSystem
 	matcher *actor.PID
 }
 
 // Greet asks the matcher. vat.Go lets the next call begin as soon as this request is in the matcher's mailbox. ctx ends when the
 // caller cancels.
-func (g greeter) Greet(ctx context.Context, name string) (string, error) {
+func (g pairGreeter) Greet(ctx context.Context, name string) (string, error) {
 	return actors.Ask[string](ctx, g.system, g.matcher, hello{name}, func() { vat.Go(ctx) })
 }
 
@@ -93,16 +86,27 @@ func (v *visitor) greet(ctx actor.Context, name string) {
 func serve(v *vat.Vat) (ref.Object, error) {
 	system := v.ActorSystem()
 	pid := system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return &matcher{} }))
-	return greeting.NewGreeter(greeter{system, pid}), nil
+	return greeting.NewGreeter(pairGreeter{system, pid}), nil
 }
 
-func main() {
-	server := start("server", vat.Config{OfferBy: serve})
+// plainActors connects plain protoactor actors with objects: one actor answers the calls of an object, and another actor calls that
+// object from a second vat.
+//
+// The first actor greets callers in pairs, so it answers a request only after the next one has arrived. This works because a waiting
+// call blocks neither the next call nor the mailbox of the actor that made it.
+func plainActors(ctx context.Context) error {
+	server, err := start("server", vat.Config{OfferBy: serve})
+	if err != nil {
+		return err
+	}
 	defer server.Close()
-	client := start("client", vat.Config{})
+	client, err := start("client", vat.Config{})
+	if err != nil {
+		return err
+	}
 	defer client.Close()
 
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	remote := vat.Bootstrap[greeting.Greeter](ctx, client, server.ID(), server.Addrs()...)
 	output := make(chan string)
@@ -112,18 +116,15 @@ func main() {
 	root.Send(pid, visit{"Bob"})
 	fmt.Println(<-output)
 	fmt.Println(<-output)
-	_ = root.StopFuture(pid).Wait()
+	return root.StopFuture(pid).Wait()
 }
 
 // start starts a vat that listens on its own port.
-func start(name string, cfg vat.Config) *vat.Vat {
-	cfg.Network = must(transport.ListenPlain("127.0.0.1:0", name, transport.Config{}))
-	return must(vat.New(cfg))
-}
-
-func must[T any](v T, err error) T {
+func start(name string, cfg vat.Config) (*vat.Vat, error) {
+	network, err := transport.ListenPlain("127.0.0.1:0", name, transport.Config{})
 	if err != nil {
-		log.Fatal(err)
+		return nil, err
 	}
-	return v
+	cfg.Network = network
+	return vat.New(cfg)
 }

@@ -1,5 +1,3 @@
-// Command subscription runs a server that notifies subscribers of new prices. A subscriber is an object of a client, which the client
-// passes to the server.
 package main
 
 import (
@@ -11,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/vatwork/vatwork/examples/api/ticker"
-	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -88,8 +85,9 @@ func subscribe(ctx context.Context, server *vat.Vat, name string) (next func() u
 	return next, func() { stop(); client.Close() }
 }
 
-func main() {
-	ctx := context.Background()
+// followPrices runs a server that notifies subscribers of new prices. A subscriber is an object of a client, which the client passes to
+// the server.
+func followPrices(ctx context.Context) {
 	x := &exchange{price: 100, subscribers: map[chan uint32]bool{}}
 	server := start("server", vat.Config{Offer: ticker.NewTicker(x)})
 	quick, end := subscribe(ctx, server, "alice")
@@ -107,17 +105,4 @@ func main() {
 	if err := server.Shutdown(ctx); err != nil { // ends the subscriptions
 		log.Fatal(err)
 	}
-}
-
-// start starts a vat that listens on its own port.
-func start(name string, cfg vat.Config) *vat.Vat {
-	cfg.Network = must(transport.ListenPlain("127.0.0.1:0", name, transport.Config{}))
-	return must(vat.New(cfg))
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		log.Fatal(err)
-	}
-	return v
 }

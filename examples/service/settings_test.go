@@ -8,16 +8,6 @@ import (
 	"testing"
 )
 
-// TestMain runs the program if the test starts this binary again. That is quicker than building it.
-func TestMain(m *testing.M) {
-	if os.Getenv("RUN_MAIN") != "" {
-		main()
-		return
-	}
-	os.Setenv("RUN_MAIN", "1")
-	m.Run()
-}
-
 // TestSettings configures the program with a flag, the environment and a file.
 func TestSettings(t *testing.T) {
 	folder := t.TempDir()

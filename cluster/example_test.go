@@ -1,6 +1,4 @@
-// Command nodes starts two nodes of a cluster, each with its own key. They find each other through
-// gossip, and connect with TLS 1.3. Here both run in one process, but they could run on two machines.
-package main
+package cluster_test
 
 import (
 	"context"
@@ -65,37 +63,31 @@ func startNode(ctx context.Context, name, keyFile string, offer ref.Object, join
 // close closes the vat, and leaves the cluster.
 func (n *node) close() error { return errors.Join(n.vat.Close(), n.member.Close()) }
 
-func run(ctx context.Context, folder string) (err error) {
-	server, err := startNode(ctx, "server", filepath.Join(folder, "server.pem"), greeting.NewGreeter(greeter{}))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, server.close()) }()
-	client, err := startNode(ctx, "client", filepath.Join(folder, "client.pem"), nil, server.member.GossipAddr())
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, client.close()) }()
-
-	id, ok := client.member.Lookup("server")
-	if !ok {
-		return errors.New("no member is named server")
-	}
-	remote := vat.Bootstrap[greeting.Greeter](ctx, client.vat, id) // the directory has its address
-	text, err := remote.Greet(ctx, "world")
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Println(text)
-	return err
-}
-
-func main() {
+// Two nodes are assembled from their parts, which vatwork.Start otherwise does. Each has its own key. They find each other through gossip,
+// and connect with TLS 1.3. Here both run in one process, but they could run on two machines.
+func ExampleStart() {
+	ctx := context.Background()
 	folder, err := os.MkdirTemp("", "nodes")
-	if err == nil {
-		err = errors.Join(run(context.Background(), folder), os.RemoveAll(folder))
-	}
 	if err != nil {
 		log.Fatal(err)
 	}
+	defer os.RemoveAll(folder)
+	server, err := startNode(ctx, "server", filepath.Join(folder, "server.pem"), greeting.NewGreeter(greeter{}))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer server.close()
+	client, err := startNode(ctx, "client", filepath.Join(folder, "client.pem"), nil, server.member.GossipAddr())
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.close()
+
+	id, ok := client.member.Lookup("server")
+	if !ok {
+		log.Fatal("no member is named server")
+	}
+	remote := vat.Bootstrap[greeting.Greeter](ctx, client.vat, id) // the directory has its address
+	fmt.Println(remote.Greet(ctx, "world"))
+	// Output: Hello, world! <nil>
 }
