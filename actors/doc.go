@@ -20,9 +20,12 @@
 //	│   └── bots                 a pool
 //	│       ├── 1                its workers
 //	│       └── 2
-//	└── session/carol            never restarts, because the peer still holds its IDs
+//	└── session/812171be         never restarts, because the peer still holds its IDs
 //	    ├── transport            frames the messages (package transport)
-//	    └── question/3, answer/5, import/0, export/2, embargo/0
+//	    └── question/0.1, answer/1.2, import/0.3, export/2.4, embargo/0.5
+//
+// A session is named after the first digits of its peer's key, or after the peer itself on a network without keys. An
+// entry's name is its table ID and a serial number.
 //
 // # The protocol's actors
 //

@@ -17,7 +17,7 @@ import (
 // An Upcall receives the messages that an Actor reads. The reading goroutine calls both methods,
 // one at a time. They must not wait for a frame to be written.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type Upcall interface {
 	// Frame gets each message, in the order of arrival. Messages may still arrive after Abort,
 	// Close, or the stop of the actor.
@@ -36,7 +36,7 @@ type Upcall interface {
 // Send asks the actor to write a frame, which is one encoded message in stream framing. The actor
 // takes ownership of Frame. [Actor.Queue] and [Actor.Flush] do the same without a message.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type Send struct {
 	Frame []byte
 }
@@ -44,24 +44,25 @@ type Send struct {
 // Abort asks the actor to write all queued frames, and then Frame, unless it is nil. The actor then
 // closes the connection when the peer has, or after Limits.CloseGrace. It drops later frames.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type Abort struct {
 	Frame []byte
 }
 
 // Close asks the actor to close the connection at once, and to drop the queued frames.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type Close struct{}
 
-// Actor moves frames between a session and a connection. Its messages are *Send, *Abort and *Close.
-// None of them blocks the mailbox.
+// Actor is the transport actor: it owns a session's connection, and moves frames between the two. Each session
+// supervises one, which vat.Vat.Tree lists as "transport". Its messages are [*Send], [*Abort] and [*Close]. None of them
+// blocks the mailbox.
 //
 // While the actor is open, one goroutine reads (read.go) and another writes (outbox.go). Neither waits for the other,
 // so reading continues even if the peer does not read. On Stopping the connection is closed, and both goroutines exit.
 // An Abort's frame is still written, for at most CloseGrace.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: A vat spawns its transport actors itself. Programs choose a [Network].
 type Actor struct {
 	conn   Conn
 	up     Upcall
@@ -104,7 +105,7 @@ const (
 // before it spawns the actor, to use its methods. The actor uses only MaxQueuedBytes and CloseGrace
 // of limits.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 func NewActor(conn Conn, up Upcall, limits Limits) actor.Producer {
 	limits = limits.withDefaults()
 	a := &Actor{conn: conn, up: up, grace: limits.CloseGrace, stream: streamOf(conn), done: make(chan struct{}), directions: 2}
@@ -163,7 +164,7 @@ func (a *Actor) CanJoin() bool { return a.outbox.direct != nil }
 // An Owner owns the memory of frames. Written is called once per frame, when the frame is no longer in use. It must not
 // block or call the Actor. If the connection closes first, Written may never be called.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type Owner interface{ Written() }
 
 // QueueOwned is Queue for a frame that belongs to owner, unless owner is nil.

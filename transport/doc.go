@@ -17,6 +17,12 @@
 // Config.Admit decides which vats may connect or be dialed. A refused vat is told the reason, and the refusal is logged
 // with its ID.
 //
+// # The transport actor
+//
+// Each session of a vat has a transport actor, [Actor], which owns the connection. It writes the frames that it gets in
+// [Send] and [Abort] messages, and passes those that it reads to the session's [Upcall]. Package vat spawns it, so these
+// names are marked as low-level, and programs don't use them directly.
+//
 // # Errors and limits
 //
 // Peer misbehavior results in a typed error: [*FrameError], [*HelloError], [*HandshakeError], [*WrongVatError] or

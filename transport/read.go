@@ -9,7 +9,7 @@ import (
 
 // A BatchUpcall is an Upcall that handles the frames of one read together.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type BatchUpcall interface {
 	Upcall
 
@@ -125,7 +125,7 @@ func (a *Actor) TakePassed() (bytes int) {
 
 // A Lender is a BatchUpcall that lets callers read its connection: see Actor.ReadFor.
 //
-// Deprecated: It is exported only for Vatwork's own packages.
+// Low-level: It is for Vatwork's own packages.
 type Lender interface {
 	BatchUpcall
 

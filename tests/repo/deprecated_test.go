@@ -65,45 +65,48 @@ func TestDocumentsQuoteNothingDeprecated(t *testing.T) {
 	}
 }
 
-// TestExamplesUseNothingLowLevel keeps the low-level names of package actors out of the code that users copy. staticcheck finds
-// only deprecated ones.
+// TestExamplesUseNothingLowLevel keeps the low-level names of packages actors and transport out of the code that users copy.
+// staticcheck finds only deprecated ones.
 func TestExamplesUseNothingLowLevel(t *testing.T) {
-	all, lowLevel := sources(t), map[string]bool{}
-	for _, s := range all {
-		if s.dir() != "actors" {
-			continue
-		}
-		marked := map[token.Pos]bool{}
-		markDiscouraged(s.file, marked)
-		for n := range ast.Preorder(s.file) {
-			if id, ok := n.(*ast.Ident); ok && marked[id.Pos()] {
-				lowLevel[id.Name] = true
+	all := sources(t)
+	for _, p := range []struct{ dir, lowLevel, ordinary string }{{"actors", "Host", "Policy"}, {"transport", "Actor", "Config"}} {
+		lowLevel := map[string]bool{}
+		for _, s := range all {
+			if s.dir() != p.dir {
+				continue
+			}
+			marked := map[token.Pos]bool{}
+			markDiscouraged(s.file, marked)
+			for n := range ast.Preorder(s.file) {
+				if id, ok := n.(*ast.Ident); ok && marked[id.Pos()] {
+					lowLevel[id.Name] = true
+				}
 			}
 		}
-	}
-	for _, s := range all {
-		if partOf(s.dir()) == "examples" || strings.HasPrefix(s.base(), "example_") {
-			for _, name := range usesOfActors(s, lowLevel) {
-				t.Errorf("%s uses actors.%s, which is low-level", s.path, name)
+		for _, s := range all {
+			if partOf(s.dir()) == "examples" || strings.HasPrefix(s.base(), "example_") {
+				for _, name := range usesOf(s, p.dir, lowLevel) {
+					t.Errorf("%s uses %s.%s, which is low-level", s.path, p.dir, name)
+				}
 			}
 		}
-	}
-	for _, src := range []string{`import "%s"; var _ actors.Host; var _ actors.Policy`, `import a "%s"; var _ a.Host`} {
-		s := parse(t, "examples/x.go", fmt.Appendf(nil, "package x; "+src, module+"/actors"))
-		if got := usesOfActors(s, lowLevel); !slices.Equal(got, []string{"Host"}) {
-			t.Errorf("%s: found %q, want Host", src, got)
+		for _, src := range []string{`import "%s/%s"; var _ %[2]s.%[3]s; var _ %[2]s.%[4]s`, `import a "%s/%s"; var _ a.%s; var _ a.%s`} {
+			s := parse(t, "examples/x.go", fmt.Appendf(nil, "package x; "+src, module, p.dir, p.lowLevel, p.ordinary))
+			if got := usesOf(s, p.dir, lowLevel); !slices.Equal(got, []string{p.lowLevel}) {
+				t.Errorf("%s: found %q, want %s", src, got, p.lowLevel)
+			}
 		}
 	}
 }
 
-// usesOfActors returns those of the given names of package actors that s uses.
-func usesOfActors(s source, names map[string]bool) (used []string) {
+// usesOf returns those of the given names of the top-level package dir that s uses.
+func usesOf(s source, dir string, names map[string]bool) (used []string) {
 	importedAs := ""
 	for n := range ast.Preorder(s.file) {
 		switch n := n.(type) {
 		case *ast.ImportSpec:
-			if n.Path.Value == `"`+module+`/actors"` {
-				importedAs = cmp.Or(n.Name, ast.NewIdent("actors")).Name
+			if n.Path.Value == `"`+module+"/"+dir+`"` {
+				importedAs = cmp.Or(n.Name, ast.NewIdent(dir)).Name
 			}
 		case *ast.SelectorExpr:
 			if x, ok := n.X.(*ast.Ident); ok && x.Name == importedAs && names[n.Sel.Name] {
