@@ -84,6 +84,14 @@ func (k *DurableKind[C, R]) At(at vatwork.Finder, key string) C { return At[C](a
 // call, and open must not retain it. If open fails, so does the call, and the next one tries again. If the instance has a
 // Shutdown method, it is called on deactivation: after the last method returns, and before the next instance is opened.
 // After a panic or a failed write, however, Shutdown does not wait for other methods.
+//
+// Deactivation takes the same steps as the stop of any actor. But Shutdown can also run beside a method or timer that has
+// called vat.Go, if that ignores its context for the policy's StopTimeout, or still runs a second after another method's
+// panic. That lets Shutdown unblock it, for example by closing a connection. Guard whatever else the two share with a
+// mutex.
+//
+// After a panic, the object reloads without the backoff of an actor's restart. Commands, logs and the dashboard show an
+// active object as object/KIND/KEY.
 func Implement[C ref.Kind, R, S any](kind *DurableKind[C, R], methods func([]server.Method, S) []server.Method,
 	open func(ctx context.Context, state R) (S, error)) AnyKind {
 	switch {

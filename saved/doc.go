@@ -32,7 +32,8 @@
 //	link, grant := saved.Grant(ctx, "bob", saved.Only(chat.RoomMethods, "read"), saved.Expires(end))
 //	return link, saved.StartWrite(ctx, grant)
 //
-// [RevokeGrant] ends it, and [Grants] lists an object's grants. See docs/sharing.md.
+// [RevokeGrant] ends it, and [Grants] lists an object's grants. See docs/sharing.md. A vat.Grant is something else: it
+// revokes a narrowed reference, and is kept only in memory.
 //
 // # Messages
 //
@@ -129,6 +130,53 @@
 // references: one hosts the objects, and another takes over if it fails. Options.OnHost is called when a node becomes
 // the host. A store that closes shuts down its instances before the next node takes over. After a failure, an old
 // instance can briefly outlast the takeover: it gets no new calls and can't write, but other side effects aren't fenced.
+//
+// With a shared store, Open blocks on all nodes but one, so call it in a goroutine. After a failover, revocations wait
+// until the previous node's calls have ended, which can take seconds if any member is unreachable. The objects' nodes
+// close their sessions with the previous node unless it answers within Limits.Probe.
+//
+// # Grants compared with saved references
+//
+// Holders use both kinds of link in the same way. They differ in these points:
+//   - Calls through a grant need only the object's node. Those through a saved reference also go through the store's
+//     node.
+//   - After a crash of that node, holders of a grant wait about two seconds for the object. Holders of a saved reference
+//     wait ten seconds or more, and clients of Dial can lose all their connections.
+//   - A grant is made and revoked atomically with its object's write. A saved reference takes a write of its own, by
+//     [Store.Revoke], [RevokeLink] or the dashboard, which fails as disconnected during a failover.
+//   - "vatnode saved list" shows one object's grants from any member, and all saved references at the store's node.
+//   - A grant expires by [Now], which tests can advance, and a saved reference by time.Now.
+//   - Callbacks always end with a grant, but with a saved reference only if it has [Only]. Otherwise, a subscription ends
+//     if it is to the object's own topic, or made with a tail call.
+//   - With Only, returned references break when a grant's object moves, or when a saved reference's store moves.
+//   - When the object's shard moves, it waits for a grant's tail calls, and ends its callbacks and tail-called
+//     subscriptions. Those of a saved reference all continue, unless the node stops.
+//   - At a revocation, Dial loses the references at the node that it dialed. That is usually the object's for a grant,
+//     and the store's for a saved reference.
+//   - After [Remove], a grant is gone, and a saved reference leads to the next object with that key.
+//   - "vatnode saved import --rename" refuses a kind with grants, and keeps saved references valid.
+//   - A grant's link reveals the kind, and hashes of the key and the grant's name. A saved reference's reveals the
+//     store's public key.
+//   - A grant's link names three members. So does a saved reference's if the store is shared, unless Options.Nodes is
+//     set.
+//   - A grant's secret goes to no node, because the holder signs with it. A saved reference's goes to a node that proves
+//     it has the store's key.
+//   - vatwork.Connections yields nothing for a member's Live on a grant, as for At. On a saved reference, it yields each
+//     connection to the store.
+//
+// # Wrong clocks
+//
+// Reminders and expiries follow the wall clock. A node waits ten minutes before it deletes data by a new time, or less if
+// ServeOptions.EventAge or IdempotencyAge is shorter. So:
+//   - While a clock is ahead, reminders run early. References that seem to have expired are refused, which disconnects
+//     their holders. Links work again once the clock is right.
+//   - If it is ahead for over ten minutes, the events, idempotency keys, grants and saved references that seem to have
+//     expired are deleted for good.
+//   - After it was set back, new events and keys still get their times from the earlier setting, for ten minutes.
+//   - If it is behind when the node starts, the events and keys that the node stores expire that much sooner.
+//
+// A node also waits after a start or a suspension, so data that expired during a downtime stays for ten more minutes.
+// Further restarts and moves don't extend that, and such keys don't count against IdempotencyCount.
 //
 // # Errors
 //

@@ -71,6 +71,10 @@ const Diverged vat.ErrorCode = "the cursor is from a discarded history"
 //
 // Follow waits out object moves and node or database failures. After a [Missed] error, whose Event has only a cursor,
 // the loop can continue. Any other error, such as [Diverged], ends the iteration. Only cluster members may call Follow.
+//
+// While a shard is moving or down, Follow keeps delivering the events of the others, but it needs all shards to start
+// without a cursor. A cursor that has both diverged and fallen behind gets Missed. If a shard loses both its sequence
+// number and all its events, Follow and writes with events fail.
 func Follow(ctx context.Context, at vatwork.Finder, kind, cursor string) iter.Seq2[Event, error] {
 	return follow(ctx, at, kind, "", cursor)
 }

@@ -334,6 +334,18 @@ func Revoke[C ref.Kind](ctx context.Context, x C, uri string) error {
 //
 // set adjusts the client's configuration. A reference saved [For] certain vats needs ClientConfig.Key, and
 // ClientConfig.Nodes overrides the nodes in the URI.
+//
+// A grant's link names the object's node and two other members. If all three may be replaced while the link is valid,
+// pass current ones in ClientConfig.Nodes. The node that Dial reaches forwards the calls, so its program must import this
+// package. When that node stops, the client prefers a listed node that it is already connected to, which is usually the
+// object's next one.
+//
+// While the object or its database is unavailable, Dial fails as disconnected, so call it in vat.Retry.
+//
+// A revocation closes the connection to the dialed node, and with it every reference that is hosted or forwarded there,
+// such as the results of At. [Live] no longer works with that client, so dial another link anew. A program that was
+// offline gets Gone once it reaches any of its nodes. For a stream that must outlast the object's moves, admit the client
+// with vatwork.PublishFor instead of a grant with [Only].
 func Dial[C ref.Kind](ctx context.Context, uri string, set ...func(*vatwork.ClientConfig)) (x C, client *vatwork.Client, err error) {
 	var cfg vatwork.ClientConfig
 	for _, f := range set {

@@ -43,15 +43,33 @@
 // restore while nodes are running, use --single-transaction, or calls see empty tables meanwhile. Stop the nodes before you
 // change entries with DELETE, UPDATE or INSERT.
 //
+// # Timeouts
+//
+// At startup, a node waits ten seconds for the server, but fails immediately on a wrong password or a missing privilege.
+// A read or write also waits ten seconds, plus one per MiB that it writes, while rebalancing waits only ten seconds for a
+// write. Options.Takeover replaces these ten seconds of waiting for the server.
+//
+// # Vacuum
+//
+// Each node updates its row in vatwork_stores about four times a second, and each write leaves an old row in
+// vatwork_entries. An open transaction anywhere in the database, such as a report, pg_dump or "vatnode saved export",
+// keeps vacuum from removing these, so renewals, reminders, messages and queries get slower until it ends. Set
+// idle_in_transaction_session_timeout, and run long reports on a replica without hot_standby_feedback. An export from a
+// standby needs that setting on, and may lack the latest writes.
+//
+// After a transaction of hours, VACUUM FULL vatwork_stores shrinks that small table in a moment. VACUUM FULL
+// vatwork_entries blocks all calls and queries while it runs.
+//
 // # Sharing a pool
 //
 // Give the store its own pool if you can. In a shared one, the program's queries can take all connections, so that the
-// node can't renew its lease, and session settings such as search_path apply to the store, too.
+// node can't renew its lease, and logs that the pool is exhausted. Session settings such as search_path apply to the
+// store, too.
 //
 // The store never reads or writes inside the program's transactions. If it gets a connection on which a BEGIN statement
 // has left one open, it rolls that back and logs a warning. The program's later statements then commit one by one. If a lib/pq
-// pool is limited to one connection, the store waits for the transaction to end or fail instead. Transactions from BeginTx, or
-// on a sql.Conn that the program still holds, are unaffected.
+// pool is limited to one connection, the store waits for the transaction to end or fail instead, and durable objects
+// are unavailable meanwhile. Transactions from BeginTx, or on a sql.Conn that the program still holds, are unaffected.
 //
 // The check needs no round trip with lib/pq or pgx v5, even inside a wrapper that keeps the driver.Conn in a field. With other
 // drivers, it adds one or two round trips to each read and write.
