@@ -38,7 +38,8 @@ func ExampleTopic() {
 	// exit status 1
 }
 
-// mirror copies a remote topic to a local one, and then closes that with the reason why its subscription has ended.
+// mirror copies a remote topic to a local one, and then closes that with the reason why its subscription has ended. A
+// closed topic stays closed, so subscribe again with a new one.
 func mirror(ctx context.Context, remote ticker.Ticker, local *vat.Topic[uint32]) {
 	feed := ticker.SubscriberFunc(func(_ context.Context, price uint32) error {
 		local.Publish(price)

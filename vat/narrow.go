@@ -135,6 +135,9 @@ func (g *Grant) ask(ctx context.Context, c capnp.Client, t terms) (capnp.Client,
 // returns nil, running calls have failed as [Revoked], their methods' contexts are canceled, and no new call starts,
 // wherever the object is hosted. If the session with the host is lost, Revoke reconnects. After an error, the reference
 // may still work: call Revoke again.
+//
+// Revoke waits up to ten seconds for the host to confirm, and for every node that a tail call has reached. If one doesn't
+// answer, it fails as disconnected, so call it in [Retry].
 func (g *Grant) Revoke(ctx context.Context) error {
 	g.mu.Lock()
 	narrowed := g.narrowed

@@ -36,6 +36,8 @@ func (r *robot) Move(_ context.Context, meters int32) error {
 	return nil
 }
 
+// AwaitMove is a long poll that needs no lock. Before vat.Go, it copies the channel that the next move closes. To read the
+// new state afterward, it would call a method on vat.Self, which runs in turn like any other.
 func (r *robot) AwaitMove(ctx context.Context) error {
 	moved := r.moved
 	vat.Go(ctx)

@@ -27,11 +27,26 @@
 // loses entries over 128 characters first, and then those at its end. A tail call has no client span if its results bypass the
 // vat. Traces continue through vat.Ask and vat.Tell, which have no spans.
 //
+// If the sampler drops a trace, the calls that it causes carry the metadata vatwork-untraced, so that no node begins
+// another one. One-way messages carry no IDs of an unsampled trace.
+//
+// The server span of a durable object's method or reminder has the attribute vatwork.object.kind, and each reminder
+// begins a trace. These child spans show where the time went:
+//
+//	activate      reading the state, and the kind's open function
+//	commit        a write, until it is on disk
+//	await commit  the results' wait for another method's StartWrite
+//
 // # Metrics
 //
 // The histograms rpc.client.call.duration and rpc.server.call.duration follow the semantic conventions. rpc.system.name
 // is "capnp", and rpc.method is a name such as "greeting.capnp:Greeter.greet". error.type is "canceled", "timeout",
 // "failed", "overloaded", "disconnected" or "unimplemented".
+//
+// They count each call, one-way message and stream item, on the server only if its method began. A node's histogram
+// vatwork.mailbox.wait has the time before that, for calls only. There, error.type marks calls that never began. The
+// counters that docs/alerts.yaml uses start at zero for the program's own methods, and vatwork_waiting_calls has only the
+// names that calls wait for.
 //
 // Up to 4,096 methods are reported by name, and the rest as "_OTHER". The OpenTelemetry SDK also drops names beyond
 // 1,999 attribute combinations, unless its provider has the option metric.WithCardinalityLimit(0).
