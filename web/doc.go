@@ -28,11 +28,19 @@
 //	interface, Capability       a stub; the browser passes a stub, an RpcTarget or a function
 //
 // Null, undefined and missing values get the schema's default. A function can implement a single-method interface.
-// Unknown fields and extra arguments are ignored if they are empty. A union member that only a newer schema has arrives
-// as {$unknown: number}, which can't be passed back.
 //
 // Errors have the same message as in Go. The code property is disconnected, overloaded, unimplemented or failed. reason
 // is the text that the method returned, suitable for users, and errorCode is its [vat.ErrorCode], if any.
+//
+// # Schema changes
+//
+// A call with an unknown field or an extra argument fails, unless that is empty: null, undefined, false, zero, anything
+// of length zero, or an object of such values other than null. An object with an empty unknown field must have all known
+// fields, because the unknown one may be a typo: {public: false} must not leave isPublic true.
+//
+// A union member that only a newer schema has arrives as {$unknown: 4}, with the member's number. Passing it back fails,
+// as in Go. So does passing an unknown member, even an empty one. An unknown enumerant arrives as its number, and can be
+// passed back.
 //
 // # References
 //

@@ -29,7 +29,7 @@ func (x *tally) Start(ctx context.Context, cents uint64, _ float64) error {
 	return saved.StartWrite(ctx, saved.Recipe(x.Status))
 }
 
-// TestCanary takes the steps of "Trying a new kind on one node" in docs/production.md.
+// TestCanary takes the steps for trying a new kind on one node, from the documentation of saved.Serve.
 func TestCanary(t *testing.T) {
 	longtests.Slow(t)
 	server := pg.New(t)

@@ -9,6 +9,12 @@
 // The server writes all HTML. A browser gets each page once, and then the changes as server-sent events, which
 // htmx puts in place. So the links and forms of a page also work without any script.
 //
+// Identical running calls, such as a crowd's subscriptions, share one row with their count. A reference to a durable
+// object shows the grant that it leads through, and a search finds the grant's name. The view of durable objects lists
+// each store's kinds, nodes and shards, and each node's active objects, undelivered messages and most overdue reminder.
+// Its figures are a few seconds old. Of a node that hides its activity, or runs an earlier release, it shows only the
+// kinds and shards.
+//
 // # Reading the code
 //
 // Start with New in page.go: it lists the views. Each has a function for its data, in cluster.go, vat.go, actors.go, objects.go,
