@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"syscall"
 
+	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/control"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/node/datadir"
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/osutil"
@@ -81,4 +84,17 @@ func (c *ClientConfig) checkListen() (err error) {
 
 func explainClientSetting(err error) error {
 	return fmt.Errorf("vatwork: %w", setting.Named(err, func(field string) string { return "ClientConfig." + field }))
+}
+
+// explainDial adds to err what to do if nodes have refused the client.
+func explainDial(client transport.VatID, err error) error {
+	hint, text := "", err.Error() // Errors of nodes arrive as text.
+	switch {
+	case strings.Contains(text, errcode.NothingPublishedText):
+		hint = " (the function that the nodes give to vatwork.PublishFor has no object for this id)"
+	case strings.Contains(text, cluster.ErrNotAdmitted.Error()):
+		hint = " (to find all names, it needs its id in the file of --allow, or Config.Allow, which nodes read at their start and after vatnode reload; " +
+			"a device or customer needs an object of its own: vatwork.PublishFor, or a link: saved.Dial)"
+	}
+	return fmt.Errorf("vatwork: no node answers the client %s%s: %w", client, hint, err)
 }

@@ -11,6 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 
 	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/limit/peerlimits"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -96,9 +97,16 @@ type Config struct {
 	BootstrapFor func(peer transport.VatID) capnp.Client
 
 	meterSlot // filled by nodes and clients
+	//lint:ignore U1000 Package peerlimits reaches it through an unexported method.
+	peerLimitsSlot // filled by clients
 }
 
-type meterSlot = meter.Slot // embedded under an unexported name
+// These are embedded under unexported names.
+type (
+	meterSlot = meter.Slot
+	//lint:ignore U1000 See Config.
+	peerLimitsSlot = peerlimits.Slot[Limits]
+)
 
 func (c Config) validate() error {
 	if c.Network == nil && c.Directory != nil {

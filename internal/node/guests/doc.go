@@ -5,7 +5,7 @@
 // handshake, for which package transport bounds places, bytes and time. Package saved makes tickets and checks them, and the node asks
 // its [Door].
 //
-// A client that listens admits introduced programs in the same way, with a [ClientDoor].
+// A client that listens admits introduced programs in the same way, with a [ClientDoor]. [ClientLimits] has the limits of any client.
 //
 // [TwoParty] opens the listeners for programs that speak only plain Cap'n Proto RPC.
 package guests

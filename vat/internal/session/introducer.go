@@ -52,10 +52,9 @@ func (s *Session) provide(r *remote, to *rpc.Await) *question {
 	return q
 }
 
-// mayProvide reports whether the peer accepts n more provisions, assuming that its limits are those
-// of this vat.
+// mayProvide reports whether the peer accepts n more provisions.
 func (s *Session) mayProvide(n int) bool {
-	limits := &s.vat.cfg.Limits
+	limits := &s.vat.cfg.PeerLimits
 	return s.provisionsThere+n <= limits.Provisions && s.otherQuestions() < limits.Questions
 }
 

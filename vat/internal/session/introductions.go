@@ -95,7 +95,7 @@ func (p *pairing) removeIfEmpty() (isRemoved bool) {
 
 // isFull reports whether the recipient has used up its part. p may be nil.
 func (p *pairing) isFull() bool {
-	return p != nil && p.open >= max(p.host.vat.cfg.Limits.Provisions/partOfRecipient, 1)
+	return p != nil && p.open >= max(p.host.vat.cfg.PeerLimits.Provisions/partOfRecipient, 1)
 }
 
 // hasRoomAt reports whether host takes another provision for the peer of s.
@@ -109,7 +109,7 @@ func (s *Session) hasRoomAt(host *Session) bool {
 
 // evictIfFull withdraws the oldest stale provision at the peer if it has no room for another one. The vine keeps working.
 func (s *Session) evictIfFull() {
-	if s.provisionsThere < s.vat.cfg.Limits.Provisions || s.stale.Len() == 0 {
+	if s.provisionsThere < s.vat.cfg.PeerLimits.Provisions || s.stale.Len() == 0 {
 		return
 	}
 	s.stale.Front().Value.(*introduction).vine.Receive(msgWithdraw{})

@@ -40,7 +40,7 @@ func (s *Session) otherQuestions() int {
 
 // maxWatches returns how many watches the peer takes. Without the feature Watches, it counts them as calls.
 func (s *Session) maxWatches() (limit string, n int) {
-	limits := &s.vat.cfg.Limits
+	limits := &s.vat.cfg.PeerLimits
 	if s.has(Watches) {
 		return "Watches", limits.Watches
 	}
