@@ -1,6 +1,6 @@
 # The manual as a site, for Debian's mkdocs and mkdocs-material. "mkdocs serve" shows it, and "./check site" checks it.
 site_name: Vatwork
-site_description: An actor runtime for Go clusters, with durable objects
+site_description: An actor runtime for Go clusters, with three-party handoff
 site_url: https://vatwork.github.io/vatwork/
 repo_url: https://github.com/vatwork/vatwork
 repo_name: Source
@@ -42,51 +42,51 @@ nav:
   - Start:
       - tutorial.md
       - concepts.md
-      - architecture.md
-      - designing.md
-      - guarantees.md
-      - correctness.md
       - comparison.md
+  - Actors and handoffs:
+      - actors.md
+      - handoff.md
+      - architecture.md
+      - references.md
+      - calls.md
+      - services.md
+      - streams.md
+      - stopping.md
+      - schemas.md
+      - testing.md
+      - guarantees.md
+  - Run a cluster:
+      - Nodes and networks: operating.md
+      - access.md
+      - security.md
+      - production.md
+      - deployment.md
+      - telemetry.md
+      - troubleshooting.md
+      - performance.md
   - Durable objects:
-      - Kinds, state and keys: durable-objects.md
-      - reminders.md
+      - State and keys: durable-objects.md
       - messages.md
+      - reminders.md
       - feeds.md
       - indexes.md
       - sharing.md
       - patterns.md
-  - Build:
-      - services.md
-      - actors.md
-      - calls.md
-      - streams.md
-      - references.md
-      - handoff.md
-      - stopping.md
+      - storage.md
+  - Other languages:
       - web.md
-      - testing.md
-      - schemas.md
       - interop.md
-  - Operate:
-      - production.md
-      - operating.md
-      - deployment.md
-      - access.md
-      - security.md
-      - telemetry.md
-      - troubleshooting.md
-      - backups.md
   - Look up:
       - commands.md
       - limits.md
       - exceptions.md
-      - performance.md
-      - untagged.md
+      - upgrading.md
       - Go API: https://pkg.go.dev/github.com/vatwork/vatwork
   - Contribute:
       - contributing/internals.md
-      - contributing/limits.md
-      - contributing/costs.md
       - contributing/wire.md
-      - contributing/older-nodes.md
       - contributing/handoff-messages.md
+      - contributing/correctness.md
+      - contributing/costs.md
+      - contributing/limits.md
+      - contributing/older-commits.md

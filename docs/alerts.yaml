@@ -30,7 +30,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} can't use the database."
-          runbook_url: https://github.com/vatwork/vatwork/blob/main/docs/operating.md#postgresql
+          runbook_url: https://github.com/vatwork/vatwork/blob/main/docs/storage.md#when-the-database-fails
 
       # The next three ignore the node, so that they keep firing when a shard moves.
       - alert: VatworkMessageStuck

@@ -17,7 +17,7 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
-// TestCost is the benchmark of docs/performance.md, in CPU time. It is a test, because synctest can't run in a benchmark.
+// TestCost is the benchmark of docs/contributing/costs.md, in CPU time. It is a test, because synctest can't run in a benchmark.
 func TestCost(t *testing.T) {
 	longtests.Only(t)
 	costs := map[string][]time.Duration{}

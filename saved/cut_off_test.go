@@ -14,7 +14,7 @@ import (
 )
 
 // TestCutOffNodeLeavesShard cuts a node off from its peers, but not from the database. Its shard must serve the majority within the bounds
-// of docs/guarantees.md, even if a reminder there waits for an object on the other side.
+// of docs/durable-objects.md, even if a reminder there waits for an object on the other side.
 func TestCutOffNodeLeavesShard(t *testing.T) {
 	for state, limit := range map[string]time.Duration{"idle": 15 * time.Second, "busy": 25 * time.Second} {
 		t.Run(state, func(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 )
 
 // These two tests pull in opposite directions. Running the hooks again would renew a message's token, but would also replace
-// its tenant, because the sender's context is gone. docs/messages.md quotes guard and authorize.
+// its tenant, because the sender's context is gone. docs/messages.md links to guard.authorize.
 
 // TestRetryKeepsItsTenant has a hook copy the tenant from the sender's context, and an interceptor refuse the first attempts.
 func TestRetryKeepsItsTenant(t *testing.T) {
