@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"os/exec"
 	"sync"
@@ -23,7 +24,7 @@ import (
 )
 
 func main() {
-	listen := flag.String("listen", "127.0.0.1:0", "the workers' `address`")
+	listen := flag.String("listen", "127.0.0.1:0", "the first worker's `address`; the second takes a free port on the same host")
 	flag.Parse()
 	slog.SetLogLoggerLevel(slog.LevelWarn)
 	ctx, stop := context.WithCancel(context.Background())
@@ -37,19 +38,29 @@ func main() {
 	case "worker":
 		runWorker(ctx, flag.Arg(1), flag.Arg(2), flag.Arg(3))
 	default:
-		runUser(ctx, *listen)
+		if !runUser(ctx, *listen) {
+			os.Exit(1)
+		}
 	}
 }
 
-func runUser(ctx context.Context, listen string) {
+// runUser returns false if a worker can't start. That worker has printed the reason.
+func runUser(ctx context.Context, listen string) (ok bool) {
 	dir := must(os.MkdirTemp("", "workers"))
 	defer os.RemoveAll(dir)
 	check(os.WriteFile(dir+"/gossip.key", []byte((rand.Text() + rand.Text())[:42]+"A="), 0o600)) // 32 bytes in base64
 	id := func(name string) string { return string(must(transport.LoadIdentity(dir + "/" + name + ".pem")).ID()) }
 	node, stopScheduler := start(dir, "scheduler", id("user"), id("one"), id("two"))
+	defer stopScheduler()
 	for _, name := range []string{"one", "two"} {
-		_, stopWorker := start(dir, "worker", name, node, listen)
+		status, stopWorker := start(dir, "worker", name, node, listen)
 		defer stopWorker()
+		if status != "connected" {
+			return false
+		}
+		if host, _, err := net.SplitHostPort(listen); err == nil { // Two workers can't share a port.
+			listen = net.JoinHostPort(host, "0")
+		}
 	}
 
 	client := must(vatwork.Dial(ctx, vatwork.ClientConfig{Key: dir + "/user.pem", Nodes: []string{node}}))
@@ -79,6 +90,7 @@ func runUser(ctx context.Context, listen string) {
 		}
 	}
 	fmt.Printf("the scheduler carried %s of the log's %d bytes\n", stopScheduler(), size)
+	return true
 }
 
 // start runs this program in another role. It returns the child's first line of output, and stop returns its second.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"regexp"
 	"time"
 
@@ -15,7 +16,7 @@ const steps = 6
 var logLine = regexp.MustCompile(`building \w+: step \d of \d`)
 
 // build starts a job, which keeps its log for readers that come late.
-func build(_ context.Context, target string) (Job, error) {
+func build(ctx context.Context, target string) (Job, error) {
 	lines := &vat.Topic[string]{Keep: steps}
 	go func() {
 		defer lines.Close(nil)
@@ -24,11 +25,17 @@ func build(_ context.Context, target string) (Job, error) {
 			lines.Publish(fmt.Sprintf("building %s: step %d of %d", target, i+1, steps))
 		}
 	}()
-	return JobFunc(func(ctx context.Context, r Reader) error { return lines.Subscribe(ctx, r.Line) }), nil
+	job := JobFunc(func(ctx context.Context, r Reader) error { return lines.Subscribe(ctx, r.Line) })
+	return vat.Give(ctx, job), nil
 }
 
 func runWorker(ctx context.Context, name, node, listen string) {
-	client := must(vatwork.Dial(ctx, vatwork.ClientConfig{Name: name, Key: name + ".pem", Nodes: []string{node}, Listen: listen}))
+	client, err := vatwork.Dial(ctx, vatwork.ClientConfig{Name: name, Key: name + ".pem", Nodes: []string{node}, Listen: listen})
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "worker %s: %v\n", name, err)
+		fmt.Println("failed")
+		return
+	}
 	fmt.Println("connected")
 	for gate := vatwork.Find[Gate](client, "gate"); ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
 		client.Vat().Logger().Info("the registration has ended", "err", gate.Register(ctx, RunnerFunc(build)))
