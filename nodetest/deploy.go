@@ -198,6 +198,9 @@ func (s *Simulation) seedKey(path, name string) error {
 // immediately, so call Dial from the test's goroutine.
 //
 // vatwork.Dial and saved.Dial work in a simulation, too. Their clients share the host "test", unless they get a node's Logger.
+//
+// To test a client of vatwork.PublishFor, use vatwork.Dial with only the nodes that call PublishFor, as examples/jobs
+// does. The other nodes don't have its name, so its calls would wait there.
 func (s *Simulation) Dial(name string, set ...func(*vatwork.ClientConfig)) *vatwork.Client {
 	s.t.Helper()
 	client, err := s.dial(name, set)

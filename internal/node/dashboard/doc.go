@@ -27,6 +27,7 @@
 // While nobody has the page open, it only records handoffs and panics, which are rare: see vat.Observer. While somebody does, it measures
 // each call, and renders the page again every second. The view of durable objects measures no calls. It shows what the nodes keep in memory
 // for their metrics, and reads the database only for failing reminders, as a scrape does, and for the keys of the reminders that it lists.
+// It searches each shard's reminders of the next hour once for failed ones, and then reads only while some are overdue.
 //
 // # Other members
 //
