@@ -16,9 +16,6 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
-// releaseWithoutListen is the last release whose clients can't listen.
-const releaseWithoutListen = "9260b684"
-
 // The hosts of a farm. Those before them run its three nodes.
 const (
 	workerHost = iota + 3
@@ -213,31 +210,49 @@ func TestHostsWorkersAddresses(t *testing.T) {
 	}
 }
 
-// TestHostsWorkersWithRelease runs today's workers with older nodes, and with older callers.
-func TestHostsWorkersWithRelease(t *testing.T) {
-	if !inFarmNamespace(t) {
-		return
-	}
-	today, folder := buildFarmProgram(t), extractRelease(t, releaseWithoutListen)
+// buildOldFarmProgram builds testdata/workers in the module of a release.
+func buildOldFarmProgram(t *testing.T, release string) string {
+	folder := extractRelease(t, release)
 	build := exec.Command("sh", "-c", `cp -r testdata/workers "$0/role" && cd "$0" && GOWORK=off go build -trimpath -o old ./role`, folder)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	old := folder + "/old"
-	for name, nodes := range map[string]string{"old nodes": old, "new nodes": today} {
-		t.Run(name, func(t *testing.T) {
-			f := newFarm(t, nodes)
-			f.startWorker(f.network.hosts[workerHost], today, "reachable", 3, ":7100", "")
-			f.startWorker(f.network.hosts[workerHost], today, "one-node", 1, ":7101", "")
-			f.startWorker(f.behindNAT, today, "hidden", 3, ":7101", "")
+	return folder + "/old"
+}
+
+// TestHostsWorkersWithRelease tries each combination of a release and today's code as the nodes, the workers and the callers. The
+// workers of originsRelease are left out, because they can't listen.
+func TestHostsWorkersWithRelease(t *testing.T) {
+	if !inFarmNamespace(t) {
+		return
+	}
+	const today = "today"
+	programs := map[string]string{
+		today: buildFarmProgram(t), originsRelease: buildOldFarmProgram(t, originsRelease), listenRelease: buildOldFarmProgram(t, listenRelease),
+	}
+	for _, c := range []struct {
+		nodes, workers string
+		callers        []string
+	}{
+		{originsRelease, today, []string{originsRelease, today}},
+		{listenRelease, today, []string{listenRelease, today}},
+		{listenRelease, listenRelease, []string{today}},
+		{today, listenRelease, []string{listenRelease, today}},
+		{today, today, []string{originsRelease, listenRelease, today}},
+	} {
+		t.Run(fmt.Sprintf("nodes=%s,workers=%s", c.nodes, c.workers), func(t *testing.T) {
+			f := newFarm(t, programs[c.nodes])
+			f.startWorker(f.network.hosts[workerHost], programs[c.workers], "reachable", 3, ":7100", "")
+			f.startWorker(f.network.hosts[workerHost], programs[c.workers], "one-node", 1, ":7101", "")
+			f.startWorker(f.behindNAT, programs[c.workers], "hidden", 3, ":7101", "")
 			wants := map[string]string{"reachable": "direct=true", "one-node": "direct=true", "hidden": "direct=false"}
-			if nodes == old {
+			if c.nodes == originsRelease {
 				wants["one-node"] = "direct=" // It depends on which node introduces the reader.
 			}
 			for worker, want := range wants {
-				for _, caller := range []string{old, today} {
-					reader := f.startReader(f.network.hosts[readerHost], caller, worker)
-					t.Log(worker, filepath.Base(caller), reader.expect(want))
+				for _, caller := range c.callers {
+					reader := f.startReader(f.network.hosts[readerHost], programs[caller], worker)
+					t.Log(worker, caller, reader.expect(want))
 					stopCleanly(reader)
 				}
 			}
