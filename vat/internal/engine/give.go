@@ -35,7 +35,8 @@ func (m *Incoming) releaseGifts() {
 	}
 }
 
-var errReleasedResult = fmt.Errorf("%w before a method returned it: use vat.Give in place of Release", errReleased)
+var errReleasedResult = fmt.Errorf("%w before a method returned it: use vat.Give in place of Release, "+
+	"or neither if the object keeps the reference", errReleased)
 
 // explainReleased replaces each released reference in the results t with a broken one that names the remedy. It runs in a turn,
 // after bind.
