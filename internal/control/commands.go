@@ -141,9 +141,7 @@ func (c *Commands) Directory(ctx context.Context, name string) (d directoryapi.D
 
 // lend returns a reference for the results of the method with ctx, which is released after them. It takes ownership of object.
 func (c *Commands) lend(ctx context.Context, object capnp.Client) ref.Ref {
-	x := vat.FromClient[ref.Ref](c.Vat, object)
-	context.AfterFunc(ctx, x.Release)
-	return x
+	return vat.Give(ctx, vat.FromClient[ref.Ref](c.Vat, object))
 }
 
 // Host implements ControlServer.

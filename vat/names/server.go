@@ -164,12 +164,11 @@ func (r *Registry) guarded(peer transport.VatID, methods []server.Method) []serv
 // forResults returns a reference for the results of the method with ctx. It takes ownership of c, and releases it after the method.
 func forResults[C interface {
 	ref.Kind
-	Release()
+	ref.Object
 }](ctx context.Context, c capnp.Client) (x C) {
 	if c.IsValid() {
 		e, _ := engine.Serving(ctx)
-		x = engine.ClientAs[C](e, c)
-		context.AfterFunc(ctx, x.Release)
+		x = vat.Give(ctx, engine.ClientAs[C](e, c))
 	}
 	return x
 }

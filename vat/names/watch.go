@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // A watch tells a watcher about changes of one name. It implements directoryapi.WatchServer.
@@ -22,9 +23,7 @@ func (s *directoryServer) Watch(ctx context.Context, name string, watcher direct
 		watcher.Release()
 		return directoryapi.Watch{}, err
 	}
-	x := directoryapi.NewWatch(w)
-	context.AfterFunc(ctx, x.Release) // Then w ends with the last reference of the caller.
-	return x, nil
+	return vat.Give(ctx, directoryapi.NewWatch(w)), nil
 }
 
 // startWatch takes ownership of watcher, unless it fails.

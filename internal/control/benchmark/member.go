@@ -24,7 +24,7 @@ func (h Helper) NewTarget(ctx context.Context) (Target, error) {
 	if !h.IsMember() {
 		return Target{}, errNoMember
 	}
-	return lend(ctx, TargetFunc(func(_ context.Context, data []byte) ([]byte, error) { return data, nil })), nil
+	return vat.Give(ctx, TargetFunc(func(_ context.Context, data []byte) ([]byte, error) { return data, nil })), nil
 }
 
 func (h Helper) NewBroker(ctx context.Context, host string) (Broker, error) {
@@ -44,13 +44,7 @@ func (h Helper) NewBroker(ctx context.Context, host string) (Broker, error) {
 			return Broker{}, fmt.Errorf("the host: %w", err)
 		}
 	}
-	return lend(ctx, NewBroker(b)), nil
-}
-
-// lend releases x when the method with ctx has returned it, so that its holder alone keeps it alive.
-func lend[C interface{ Release() }](ctx context.Context, x C) C {
-	context.AfterFunc(ctx, x.Release)
-	return x
+	return vat.Give(ctx, NewBroker(b)), nil
 }
 
 type broker struct {
@@ -68,7 +62,7 @@ func (b *broker) Proxy(ctx context.Context) (Target, error) {
 	// With a context, results come back through the relay, as they do through a vine.
 	x, relay := vat.NewRelayWith[Target](b.vat, vat.RelayConfig{Context: context.Background()})
 	relay.Connect(vat.ToClient(b.vat, b.targets[0]))
-	return lend(ctx, x), nil
+	return vat.Give(ctx, x), nil
 }
 
 func (b *broker) Shutdown() {

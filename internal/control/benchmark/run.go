@@ -49,7 +49,7 @@ func Prepare(ctx context.Context, v *vat.Vat, introducer, host transport.VatID) 
 		r.Shutdown()
 		return Run{}, err
 	}
-	return lend(ctx, NewRun(r)), nil
+	return vat.Give(ctx, NewRun(r)), nil
 }
 
 func (r *run) Shutdown() {
