@@ -14,7 +14,7 @@ type printer struct{}
 
 func (printer) Print(ctx context.Context, text string) (printing.Job, uint32, error) {
 	canceled := make(job)
-	own := printing.NewJob(canceled)
+	own := vat.Give(ctx, printing.NewJob(canceled))
 	if err := vat.ReturnEarly(ctx, own); err != nil {
 		return own, 0, err
 	}
