@@ -72,12 +72,16 @@ type source struct {
 	io.Reader
 	isFull bool
 	bytes  atomic.Uint64
+	total  *atomic.Uint64 // see streamConn.CountBytes; may be nil
 }
 
 func (s *source) Read(p []byte) (int, error) {
 	n, err := s.Reader.Read(p)
 	s.isFull = n == len(p)
 	s.bytes.Add(uint64(n))
+	if s.total != nil {
+		s.total.Add(uint64(n))
+	}
 	return n, err
 }
 
@@ -292,6 +296,8 @@ type frameWriter struct {
 	w     io.Writer
 	buf   []byte // empty between writes; its capacity stays at most coalesceBytes
 	begun int    // how many bytes of the next frame try has written
+
+	total *atomic.Uint64 // see streamConn.CountBytes; may be nil
 }
 
 // write writes frames, and blocks while the peer does not read.
@@ -345,8 +351,11 @@ func (f *frameWriter) joined(frames [][]byte) []byte {
 	return joined
 }
 
-// behind returns the frames that are not completely written after the next n bytes.
+// behind counts n more bytes as written, and returns the frames that are not complete after them.
 func (f *frameWriter) behind(frames [][]byte, n int) (rest [][]byte) {
+	if f.total != nil {
+		f.total.Add(uint64(n))
+	}
 	f.begun += n
 	for len(frames) > 0 && f.begun >= len(frames[0]) {
 		f.begun -= len(frames[0])

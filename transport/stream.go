@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"capnproto.org/go/capnp/v3"
 )
@@ -74,6 +75,13 @@ func (c *streamConn) Limits() Limits                     { return c.in.limits }
 func (c *streamConn) WriteFrames(frames [][]byte) error  { return c.out.write(frames) }
 func (c *streamConn) ReadFrame() (*capnp.Message, error) { return c.in.next() }
 func (c *streamConn) CloseWrite() error                  { return c.stream.CloseWrite() }
+
+// CountBytes adds the bytes that follow the hellos to two counters, once for each read or write of the stream. A node calls it
+// in Config.Wrap, before the connection is used.
+func (c *streamConn) CountBytes(sent, received *atomic.Uint64) {
+	c.out.total, c.in.from.total = sent, received
+	received.Add(uint64(c.in.r.Buffered())) // These have arrived with the hello.
+}
 
 func (c *streamConn) Close() error {
 	c.closing.Do(func() {
