@@ -20,8 +20,8 @@ func newDemoCommand() *cobra.Command {
 finds that the object lives on Carol's node, and hands the reference off. The command prints every message and then
 checks the outcome.
 
-Rows 4, 9 and 11 appear because this Bob sets vat.Config.EarlyReturn. An ordinary node forwards the pipelined call instead,
-and Carol answers it directly. The outcome is the same.`,
+The second promise, with its resolve and accept, appears because this Bob sets vat.Config.EarlyReturn. An ordinary node
+forwards the pipelined call instead, and Carol answers it directly. The outcome is the same.`,
 		Args: positional,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if opts.Hold < 0 || opts.Hold > demo.MaxHold {
@@ -45,7 +45,7 @@ and Carol answers it directly. The outcome is the same.`,
 		},
 	}
 	cmd.Flags().DurationVar(&opts.Hold, "hold", 0, "delay messages from Bob to Carol by this long once the handoff starts")
-	cmd.Flags().BoolVar(&opts.Actors, "actors", false, "print what each question, answer, import, export and embargo receives")
+	cmd.Flags().BoolVar(&opts.Actors, "actors", false, "print what each question, answer, import, export and embargo receives, with a legend")
 	cmd.Flags().BoolVar(&opts.Mermaid, "mermaid", false, "print only a Mermaid sequence diagram of the exchange")
 	cmd.Flags().StringVar(&tracePath, "trace", "", "write the exchange to this file, as JSON lines")
 	return cmd

@@ -52,9 +52,10 @@ func TestDemo(t *testing.T) {
 				t.Error(problem)
 			}
 			checkVerdict(t, end)
-			if lines := strings.Count(stdout, " -> "); lines != len(records)+1 || !strings.Contains(stdout, "all points hold\n") {
-				t.Errorf("%d lines printed of %d messages, and a heading:\n%s", lines, len(records), stdout)
+			if lines := strings.Count(stdout, " -> "); lines != len(records) || !strings.Contains(stdout, "all points hold\n") {
+				t.Errorf("%d lines printed of %d messages:\n%s", lines, len(records), stdout)
 			}
+			checkPhases(t, stdout)
 			if stderr != "" {
 				t.Errorf("on standard error: %s", stderr)
 			}
@@ -66,7 +67,24 @@ func TestDemo(t *testing.T) {
 	}
 }
 
-// TestDemoActors expects a step of each kind of entry, and the usual exchange on the wire.
+// checkPhases expects the introduction, and then each phase's title right before the message that it is about.
+func checkPhases(t *testing.T, stdout string) {
+	t.Helper()
+	want := `^Alice, Bob and Carol are (?s:.*)`
+	for _, phase := range [][2]string{
+		{"Setup", "bob +-> carol  bootstrap"}, {"Pipelining", "alice -> bob +call 0 foo"}, {"Promises", "bob +-> alice  return 0: senderPromise"},
+		{"Provide", "bob +-> carol  provide"}, {"Resolve", "bob +-> alice  resolve"}, {"Accept", "alice -> carol  accept"},
+		{"Direct calls", "alice -> carol  call"}, {"Disembargo", "bob +-> carol  disembargo"}, {"Results", "carol -> alice  return"},
+		{"Cleanup", "alice -> carol  finish"},
+	} {
+		want += `\n\n` + phase[0] + `: .+\n  ` + phase[1] + `.*(\n  .+)*`
+	}
+	if !regexp.MustCompile(want + `\n\ncreek's result`).MatchString(stdout) {
+		t.Errorf("the output doesn't match %s:\n%s", want, stdout)
+	}
+}
+
+// TestDemoActors expects a step of each kind of entry, a legend that has all of their words, and the usual exchange on the wire.
 func TestDemoActors(t *testing.T) {
 	t.Parallel()
 	text, stdout, _ := runDemo(t, "--actors")
@@ -80,6 +98,13 @@ func TestDemoActors(t *testing.T) {
 	} {
 		if !regexp.MustCompile("(?m)^" + line + "$").MatchString(stdout) {
 			t.Errorf("no line matches %s:\n%s", line, stdout)
+		}
+	}
+	legend, _, _ := strings.Cut(stdout, "\nvat ")
+	for _, m := range regexp.MustCompile(`(?m)^\w+ +session/\w+/(\w+)/\S+ +(\w+) +(\w+)$`).FindAllStringSubmatch(stdout, -1) {
+		kind, state, message := m[1], m[2], m[3]
+		if !regexp.MustCompile(`\n  `+kind+`  (.|\n   )*\b`+state+`\b`).MatchString(legend) || !strings.Contains(legend, "\n  "+message+"  ") {
+			t.Errorf("the legend doesn't explain %q", m[0])
 		}
 	}
 	records, _, err := readTrace(text)

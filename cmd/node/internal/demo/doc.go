@@ -9,5 +9,6 @@
 //	director.go   the director, with the script of the scenario
 //	player.go     the players
 //	table.go      finds the row of the protocol's table for each message
-//	report.go     prints the exchange, and whether it was right
+//	explain.go    prints the exchange for readers, in phases, or by actor with a legend
+//	report.go     selects the output, and checks that the exchange was right
 package demo

@@ -47,8 +47,7 @@ func Run(ctx context.Context, opts Options, stdout, stderr io.Writer) error {
 	case opts.Actors:
 		err = errors.Join(d.writeEntries(stdout), v.write(stdout))
 	default:
-		_, err = fmt.Fprintln(stdout, "row  from  -> to     message")
-		err = errors.Join(err, trace.WriteText(stdout, exchange), v.write(stdout))
+		err = errors.Join(writeMessages(stdout, exchange), v.write(stdout))
 	}
 	if err != nil || v.OK {
 		return err
@@ -59,28 +58,6 @@ func Run(ctx context.Context, opts Options, stdout, stderr io.Writer) error {
 		}
 	}
 	return errVerdict
-}
-
-// writeEntries lists the messages that each player's entries have received, in order. It names sessions after their peers.
-func (d *director) writeEntries(w io.Writer) error {
-	const format = "%-6s %-28s %-10s %s\n"
-	var pairs []string
-	for name, s := range d.states {
-		pairs = append(pairs, "session/"+s.ID.Short(), "session/"+name)
-	}
-	names := strings.NewReplacer(pairs...)
-	var b strings.Builder
-	fmt.Fprintf(&b, format, "vat", "actor", "in state", "receives")
-	for i, name := range playerNames {
-		if i > 0 {
-			b.WriteByte('\n')
-		}
-		for _, e := range d.entries[name] {
-			fmt.Fprintf(&b, format, name, names.Replace(e.ID), e.State, e.Message)
-		}
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }
 
 func writeTrace(w io.Writer, exchange []trace.Message, v *verdict) error {
