@@ -56,7 +56,7 @@ func (j *job) Output(ctx context.Context) (jobapi.Output, error) {
 	}
 	output := worker.Object.Run(ctx, saved.Key(ctx), j.Text) // waits for the commit
 	vat.Go(ctx)
-	return output, output.Resolve(ctx) // Returning earlier would cancel Run.
+	return vat.Give(ctx, output), output.Resolve(ctx) // Returning earlier would cancel Run.
 }
 
 // Share returns a link for viewers. It replaces an earlier one.

@@ -20,7 +20,7 @@ func (f file) Replace(ctx context.Context) (by files.Upload, err error) {
 	defer os.Remove(next.Name())
 	defer next.Close()
 	u := &upload{vat.StreamTo(next.Write), make(chan struct{}, 1)}
-	by = files.NewUpload(u)
+	by = vat.Give(ctx, files.NewUpload(u))
 	if err := vat.ReturnEarly(ctx, by); err != nil { // lets the client write before Replace returns
 		return by, err
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/vatwork/vatwork/examples/web/boardapi"
+	"github.com/vatwork/vatwork/vat"
 )
 
 const (
@@ -24,15 +25,15 @@ type board struct {
 }
 
 // Join adds a visitor. The page holds the returned pen, and the visitor leaves when the page releases it or disconnects.
-func (b *board) Join(_ context.Context, visitor boardapi.Person, viewer boardapi.Viewer) (boardapi.Pen, error) {
+func (b *board) Join(ctx context.Context, visitor boardapi.Person, viewer boardapi.Viewer) (boardapi.Pen, error) {
 	if len(visitor.Name) > 100 {
 		return boardapi.Pen{}, errors.New("the name is too long")
 	}
-	ctx, leave := context.WithCancel(context.Background())
+	visit, leave := context.WithCancel(context.Background())
 	p := &pen{board: b, visitor: visitor, leave: leave}
 	b.change(func() { b.people = append(b.people, p) })
-	go b.show(ctx, viewer)
-	return boardapi.NewPen(p), nil
+	go b.show(visit, viewer)
+	return vat.Give(ctx, boardapi.NewPen(p)), nil
 }
 
 // show tells a viewer what is new until ctx ends. A slow viewer gets more news at once, and delays nobody.

@@ -18,10 +18,12 @@ func ask(ctx context.Context, bob party.BobAPI) (string, error) {
 	return bob.Foo(ctx).Bar(ctx, "first").Creek(ctx, "water")
 }
 
-// bob returns Carol's object.
+// bob returns Carol's object, and doesn't keep it.
 type bob struct{ carol party.CarolAPI }
 
-func (b bob) Foo(ctx context.Context) (party.CapBla, error) { return b.carol.CapBla(ctx), nil }
+func (b bob) Foo(ctx context.Context) (party.CapBla, error) {
+	return vat.Give(ctx, b.carol.CapBla(ctx)), nil
+}
 
 type carol struct{ capBla party.CapBla }
 
@@ -29,8 +31,8 @@ func (c carol) CapBla(context.Context) (party.CapBla, error) { return c.capBla, 
 
 type capBla struct{}
 
-func (capBla) Bar(_ context.Context, arg string) (party.CapBar, error) {
-	return party.NewCapBar(capBar{arg}), nil
+func (capBla) Bar(ctx context.Context, arg string) (party.CapBar, error) {
+	return vat.Give(ctx, party.NewCapBar(capBar{arg})), nil
 }
 
 type capBar struct{ barArg string }
