@@ -65,6 +65,7 @@ nav:
       - troubleshooting.md
       - performance.md
   - Durable objects:
+      - Tutorial: durable-tutorial.md
       - State and keys: durable-objects.md
       - messages.md
       - reminders.md

@@ -18,13 +18,18 @@ import (
 
 // These tests download and compile nothing. ./check docs runs the whole command, and the program.
 
-// writeStarter writes the program from this clone.
+// writeStarter writes the default program from this clone.
 func writeStarter(t *testing.T, dir string) {
+	t.Helper()
+	writeProgram(t, dir, starter.Durable)
+}
+
+func writeProgram(t *testing.T, dir string, program starter.Program) {
 	t.Helper()
 	t.Setenv("GOWORK", "off")
 	clone, err := starter.FindVatwork()
 	if err == nil {
-		_, err = starter.Write(dir, clone, func(schema string) error { return generate([]string{schema}, source.Options{}, false) })
+		_, err = starter.Write(dir, program, clone, func(schema string) error { return generate([]string{schema}, source.Options{}, false) })
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -78,11 +83,29 @@ func TestInitCreatesModule(t *testing.T) {
 
 // TestInitSeparatesProjects writes two programs into directories of the same name. Only the project's name can differ in main.go.
 func TestInitSeparatesProjects(t *testing.T) {
-	shop, blog := filepath.Join(t.TempDir(), "server"), filepath.Join(t.TempDir(), "server")
-	writeStarter(t, shop)
-	writeStarter(t, blog)
-	if filesIn(t, shop)["main.go"] == filesIn(t, blog)["main.go"] {
-		t.Error("both programs have the same cluster and store")
+	for _, program := range []starter.Program{starter.Durable, starter.Actor} {
+		shop, blog := filepath.Join(t.TempDir(), "server"), filepath.Join(t.TempDir(), "server")
+		writeProgram(t, shop, program)
+		writeProgram(t, blog, program)
+		if filesIn(t, shop)["main.go"] == filesIn(t, blog)["main.go"] {
+			t.Errorf("both copies of %s have the same cluster and store", program)
+		}
+	}
+}
+
+// TestInitActor expects only files that another module can build. The command gets the project's name, but the counter keeps its own.
+func TestInitActor(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "shop")
+	writeProgram(t, dir, starter.Actor)
+	files := filesIn(t, dir)
+	want := []string{".gitignore", "counter.capnp", "counter.vat.go", "go.mod", "main.go", "main_test.go"}
+	if got := slices.Sorted(maps.Keys(files)); !slices.Equal(got, want) {
+		t.Errorf("the directory has %q, want %q", got, want)
+	}
+	for _, text := range []string{"// Command shop ", `"usage: shop `, `const project = "shop-`, `Publish(ctx, node, "counter", `, "cmd/vatgen counter.capnp"} {
+		if !strings.Contains(files["main.go"], text) {
+			t.Errorf("main.go lacks %s", text)
+		}
 	}
 }
 
@@ -120,13 +143,13 @@ func TestInitOverwritesNothing(t *testing.T) {
 func TestInitRemovesFilesAfterError(t *testing.T) {
 	t.Setenv("GOWORK", "off")
 	dir, full := t.TempDir(), errors.New("the disk is full")
-	_, err := starter.Write(dir, starter.Vatwork{Dir: "../.."}, func(string) error { return full })
+	_, err := starter.Write(dir, starter.Durable, starter.Vatwork{Dir: "../.."}, func(string) error { return full })
 	if files := filesIn(t, dir); err != full || len(files) > 0 {
 		t.Errorf("Write() = %v, and left %q", err, slices.Sorted(maps.Keys(files)))
 	}
 }
 
-// TestInitExplainsInvalidImportPath blames the module path or the directory, and suggests no flag, because init has none.
+// TestInitExplainsInvalidImportPath blames the module path or the directory, and suggests no flag, because init has none for that.
 func TestInitExplainsInvalidImportPath(t *testing.T) {
 	t.Setenv("GOWORK", "off")
 	for _, c := range []struct{ module, dir, want string }{

@@ -44,7 +44,7 @@ func TestResolveCompletesHandoff(t *testing.T) {
 				sim.Deploy("bob", bob)
 				sim.Deploy("dave", func(ctx context.Context, node *vatwork.Node) error {
 					return vatwork.Publish(ctx, node, "middle", BrokerFunc(func(ctx context.Context) (Counter, error) {
-						return vatwork.Find[Broker](node, "broker").Counter(ctx), nil
+						return vat.Give(ctx, vatwork.Find[Broker](node, "broker").Counter(ctx)), nil
 					}))
 				})
 				var alice vatwork.Finder = sim.Start("alice")

@@ -57,6 +57,27 @@ grep -o 'node stopping' node.log && rm node.log
 	commitProject(t, filepath.Join(clone, command[1]), read(t, clone, "docs/tutorial.md"), env)
 }
 
+// followActorInit runs "vatgen init -actor" in a clone, and then does what that prints.
+func followActorInit(t *testing.T, clone string, env []string) {
+	cleanClone(t, clone, env)
+	env = inWorkspace(clone, env)
+	printed := mustPaste(t, clone, "go run ./cmd/vatgen init -actor ../actor && cd ../actor\n"+isComplete, env)
+	var script strings.Builder
+	script.WriteString("echo .env >.gitignore\n")
+	for _, m := range printedCommand.FindAllStringSubmatch(printed, -1) {
+		if name, _ := strings.CutPrefix(m[1], "go run . "); name == "carol" || name == "bob" { // They get terminals of their own.
+			fmt.Fprintf(&script, "%s 2>%s.log &\nuntil grep -qs 'name published' %[2]s.log; do kill -0 $!; sleep 0.1; done\n", m[1], name)
+		} else {
+			script.WriteString(m[1] + "\n")
+		}
+	}
+	script.WriteString("ls data/carol/key.pem >/dev/null\ngit init -q\ngit add -A\ngit ls-files data | wc -l | xargs echo staged:\n")
+	printed = mustPaste(t, filepath.Join(clone, "../actor"), script.String(), env)
+	if line := missing([]string{"1 <nil>", "2 <nil>", "3 <nil>", "PASS", "staged: 0"}, printed); line != "" {
+		t.Errorf("the commands don't print %s, or not in that order:\n%s", line, printed)
+	}
+}
+
 // commitProject prepares a project for CI in both ways of the tutorial. The node's data must stay out of Git, even with a .gitignore
 // that doesn't list it.
 func commitProject(t *testing.T, project, tutorial string, env []string) {

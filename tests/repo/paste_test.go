@@ -32,7 +32,8 @@ type chapter struct {
 
 var (
 	fenceOrHeading = regexp.MustCompile("(?ms)^## ([^\n]+)$|(?:^<!-- (save as|append to|apply to): ([^ ]+) -->\n)?(?:^<!-- [^\n]+ -->\n)?^```([a-z]*)\n(.*?)^```$")
-	hexNonce       = regexp.MustCompile(`[0-9a-f]{4}…`)
+	// varying matches output that differs between runs: nonces, times, and a tree's keys, serial numbers and queues.
+	varying = regexp.MustCompile(`[0-9a-f]{4}…|\d{4}-\d\d-\d\d \d\d:\d\d:\d\d|session/[0-9a-f]{8}|/\d+\.\d+ |\d+ bytes queued`)
 )
 
 // allTests is the one command that is left out: ./check new_machine runs it.
@@ -106,12 +107,12 @@ func (c chapter) shown() []string {
 // missing returns the first of the lines in shown that printed does not have, or not in that order. The line "..." stands
 // for any number of lines.
 func missing(shown []string, printed string) string {
-	lines := strings.Split(hexNonce.ReplaceAllString(printed, "0000…"), "\n")
+	lines := strings.Split(varying.ReplaceAllString(printed, "…"), "\n")
 	for _, want := range shown {
 		if want == "..." || strings.TrimSpace(want) == "" {
 			continue
 		}
-		want = hexNonce.ReplaceAllString(want, "0000…")
+		want = varying.ReplaceAllString(want, "…")
 		for len(lines) > 0 && strings.TrimRight(lines[0], " ") != want {
 			lines = lines[1:]
 		}
@@ -146,6 +147,7 @@ func TestCommands(t *testing.T) {
 		pasteAll(t, all[1:], clone, env)
 	})
 	t.Run("vatgen init", func(t *testing.T) { followInit(t, read(t, root, "README.md"), clone, env) })
+	t.Run("vatgen init -actor", func(t *testing.T) { followActorInit(t, clone, env) })
 	t.Run("vatgen init without a clone", func(t *testing.T) { initPublished(t, home, unoptimized(env)) })
 	for _, page := range documents(t) {
 		name, isInDocs := strings.CutPrefix(page, "docs/")

@@ -15,10 +15,7 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-const (
-	modulePath = "github.com/vatwork/vatwork"
-	example    = "examples/starter"
-)
+const modulePath = "github.com/vatwork/vatwork"
 
 // Vatwork is a copy of Vatwork's source.
 type Vatwork struct {
@@ -62,7 +59,7 @@ func findClone() string {
 	if dir = filepath.FromSlash(dir); !filepath.IsAbs(dir) {
 		dir, _ = goCommand(".", "list", "-mod=readonly", "-m", "-f", "{{with or .Replace .}}{{if not .Version}}{{.Dir}}{{end}}{{end}}", modulePath)
 	}
-	if dir == "" || !exists(filepath.Join(dir, example)) {
+	if dir == "" || !exists(Durable.dirIn(dir)) {
 		return ""
 	}
 	return dir

@@ -20,6 +20,17 @@ import (
 	"github.com/vatwork/vatwork/compiler/syntax"
 )
 
+// A Program is the name of an example that can be written. Each has one schema, counter.capnp.
+type Program string
+
+const (
+	Durable Program = "starter" // a durable counter
+	Actor   Program = "counter" // an actor that three nodes hand off
+)
+
+// dirIn returns the program's directory in a copy of Vatwork's source.
+func (p Program) dirIn(vatwork string) string { return filepath.Join(vatwork, "examples", string(p)) }
+
 // Check returns an error unless dir is missing, or has no Go files or schemas. Those would clash with the program's, even
 // under other names.
 func Check(dir string) error {
@@ -42,14 +53,14 @@ func isSource(name string) bool {
 	return name[0] != '.' && (extension == ".go" || extension == ".capnp")
 }
 
-// Write writes the program into dir, which has passed Check, and adds Vatwork to its module. It calls generate for the schema's code.
+// Write writes a program into dir, which has passed Check, and adds Vatwork to its module. It calls generate for the schema's code.
 // After an error, it removes the files that it has created. It returns their names.
-func Write(dir string, from Vatwork, generate func(schema string) error) (created []string, err error) {
+func Write(dir string, program Program, from Vatwork, generate func(schema string) error) (created []string, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, err
 	}
 	project := projectName(dir)
-	files, err := render(from, project)
+	files, err := render(program, from, project)
 	if err != nil {
 		return nil, err
 	}
@@ -111,15 +122,20 @@ func projectName(dir string) string {
 var schemaID = regexp.MustCompile(`^@0x[0-9a-f]+`)
 
 // render returns the example's handwritten files by name, with the project's name and a new schema ID.
-func render(from Vatwork, project string) (map[string]string, error) {
-	dir := filepath.Join(from.Dir, example)
+func render(program Program, from Vatwork, project string) (map[string]string, error) {
+	dir := program.dirIn(from.Dir)
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
 	// Unrelated projects often have the same directory name, such as "server", but must not share a cluster or a store.
 	unique := project + "-" + strings.ToLower(rand.Text()[:6])
-	rename := strings.NewReplacer(`"starter"`, `"`+unique+`"`, "starter", project, "\r\n", "\n") // Git for Windows changes line ends.
+	name := string(program)
+	rename := strings.NewReplacer(
+		`const project = "`+name+`"`, `const project = "`+unique+`"`,
+		"// Command "+name, "// Command "+project,
+		"usage: "+name, "usage: "+project,
+		"\r\n", "\n") // Git for Windows changes line ends.
 	files := map[string]string{}
 	for _, e := range entries {
 		if !isSource(e.Name()) || strings.HasSuffix(e.Name(), source.Extension) {
@@ -128,6 +144,9 @@ func render(from Vatwork, project string) (map[string]string, error) {
 		text, err := os.ReadFile(filepath.Join(dir, e.Name()))
 		if err != nil {
 			return nil, err
+		}
+		if strings.Contains(string(text), `"`+modulePath+"/internal/") { // It tests Vatwork itself, and other modules can't build it.
+			continue
 		}
 		files[e.Name()] = schemaID.ReplaceAllLiteralString(rename.Replace(string(text)), fmt.Sprint(syntax.NewID()))
 	}

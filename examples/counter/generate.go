@@ -1,3 +1,0 @@
-package main
-
-//go:generate go run ../../cmd/vatgen counter.capnp
