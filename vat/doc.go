@@ -137,6 +137,31 @@
 // A panic in a method fails the call and is logged with its stack trace. [Vat.Shutdown] drains calls in flight and
 // waits for the actors to shut down. [Vat.Close] aborts the calls, and waits only for the vat's own goroutines.
 //
+// # Code from capnpc-go
+//
+// Programs with code from capnpc-go use other names in some places:
+//
+//	With capnpc-go                           With vatgen
+//	TailCall                                 Tail
+//	SetPipeline                              ReturnEarly
+//	call.Go, UntilShutdown                   Go, GoUntilShutdown
+//	several ordered calls in flight          Start
+//	Config.Bootstrap, Serve, BootstrapFor    Config.Offer, OfferBy, OfferFor
+//	Vat.Bootstrap                            Bootstrap
+//	Node.Publish, Node.Expose                vatwork.Publish, vatwork.Expose
+//	Client.HostOf                            vatwork.HostOf
+//	OnDone                                   CallHook
+//	capnp.ErrorClient                        ref.Broken
+//
+// These have no direct counterpart in vatgen code:
+//   - A [ClientInterceptor] sees all calls, but gets their results in capnpc-go's form.
+//   - [Vat.DialTwoParty], [Relay], package names and other APIs with a capnp.Client need [FromClient] and [ToClient].
+//   - Instead of pipelining as in answer.Account(), use the returned reference, or OpenEarly instead of Open if the
+//     result is a struct. A deeply nested reference can't be pipelined on, so make it a top-level result.
+//   - SetFlowLimiter, which can only shrink the stream window, isn't available.
+//   - Instead of actors.PipeTo, let a goroutine make the call and send the result to the actor. Such calls aren't
+//     ordered.
+//
 // # Garbage collection
 //
 // So that dropped references don't keep remote objects alive, the vat triggers garbage collections after new references
