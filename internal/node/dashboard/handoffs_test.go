@@ -36,8 +36,13 @@ func wordsOf(t *testing.T, s handoffs.Step) string {
 	return b.String()
 }
 
+// plainNames names the vats of plain mode. The exchange needs no other names.
+type plainNames struct{ handoffs.Names }
+
+func (plainNames) Vat(id string) string { return strings.TrimPrefix(id, "plain:") }
+
 func TestHandoffSteps(t *testing.T) {
-	log, now := handoffs.New("plain:alice", time.Second, func(id string) string { return strings.TrimPrefix(id, "plain:") }), time.Now()
+	log, now := handoffs.New("plain:alice", time.Second, plainNames{}), time.Now()
 	log.SetFull(true)
 	for i, l := range exchange {
 		log.Add(trace.Event{Out: l.From == "plain:alice", At: now.Add(time.Duration(i) * time.Millisecond), Line: l})

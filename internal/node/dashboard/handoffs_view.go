@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/internal/node/dashboard/handoffs"
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/trace"
 )
@@ -39,9 +40,10 @@ var whyProxied = map[string]string{
 }
 
 func (p *Page) proxiedRows() (rows []proxiedRow) {
+	name := func(id transport.VatID) string { return pageNames{p}.Vat(string(id)) }
 	for _, x := range p.vat.Proxied() {
 		if x.Calls > 0 {
-			rows = append(rows, proxiedRow{x, whyProxied[x.Reason], p.called(x.Caller) + " → " + p.called(x.Via) + " → " + p.called(x.Host)})
+			rows = append(rows, proxiedRow{x, whyProxied[x.Reason], name(x.Caller) + " → " + name(x.Via) + " → " + name(x.Host)})
 		}
 	}
 	return rows
@@ -60,8 +62,9 @@ func (p *Page) handoffsView(r *http.Request) any {
 		}
 	}
 	for _, h := range p.latest().handoffs() {
+		vats := handoffs.Vats{Introducer: withoutOwnName(h.Introducer), Recipient: withoutOwnName(h.Recipient), Host: withoutOwnName(h.Host)}
 		switch {
-		case d.Between != nil && h.Vats != between:
+		case d.Between != nil && vats != between:
 		case h.Err != "" || h.Took >= handoffs.Slow:
 			d.Troubled = append(d.Troubled, h)
 		default:

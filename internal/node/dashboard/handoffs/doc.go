@@ -7,4 +7,5 @@
 //	messages.go  finds the messages of this vat that belong to a handoff
 //	record.go    a record is what one vat knows about a handoff
 //	handoff.go   a Handoff combines the records of its three vats
+//	names.go     adds the names of vats and methods
 package handoffs

@@ -77,7 +77,7 @@ func (x *Log) join(records map[string]*record) *Handoff {
 		first = common(records)
 	}
 	h := &Handoff{
-		Vats:  Vats{x.nameOf(first.Introducer), x.nameOf(first.Recipient), x.nameOf(first.Host)},
+		Vats:  Vats{x.names.Vat(first.Introducer), x.names.Vat(first.Recipient), x.names.Vat(first.Host)},
 		Nonce: first.Nonce, Began: first.Began, Outcome: Unknown,
 	}
 	var ended time.Time
@@ -89,7 +89,7 @@ func (x *Log) join(records map[string]*record) *Handoff {
 		}
 		r := records[id]
 		if r == nil {
-			h.Silent = append(h.Silent, x.nameOf(id))
+			h.Silent = append(h.Silent, x.names.Vat(id))
 			continue
 		}
 		if r.Outcome != Unknown {
@@ -158,21 +158,4 @@ func order(logs [][]trace.Event, began time.Time) []trace.Message {
 	// The records contradict each other, so only the times are left.
 	slices.SortStableFunc(all, func(a, b trace.Message) int { return cmp.Compare(a.Row, b.Row) })
 	return all
-}
-
-// named returns m with the names of vats instead of their ids.
-func (x *Log) named(m trace.Line) trace.Line {
-	names := func(ids []string) []string {
-		ids = slices.Clone(ids)
-		for i, id := range ids {
-			ids[i] = x.nameOf(id)
-		}
-		return ids
-	}
-	m.From, m.To, m.Recipient, m.Introducer, m.By = x.nameOf(m.From), x.nameOf(m.To), x.nameOf(m.Recipient), x.nameOf(m.Introducer), names(m.By)
-	m.Caps = slices.Clone(m.Caps)
-	for i, c := range m.Caps {
-		m.Caps[i].Vat, m.Caps[i].Introducer, m.Caps[i].By = x.nameOf(c.Vat), x.nameOf(c.Introducer), names(c.By)
-	}
-	return m
 }

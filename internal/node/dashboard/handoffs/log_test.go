@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"capnproto.org/go/capnp/v3"
+
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/trace"
 )
@@ -17,10 +19,15 @@ const nonce = "ab000000000000000000000000000000"
 
 func id(n uint32) *uint32 { return &n }
 
-func newTestLog(self string) *Log { return New(self, time.Second, name) }
+func newTestLog(self string) *Log { return New(self, time.Second, plainNames{}) }
 
-// name returns what a vat of plain mode is called.
-func name(id string) string { return strings.TrimPrefix(id, "plain:") }
+// plainNames names the vats of plain mode, and nothing else.
+type plainNames struct{}
+
+func (plainNames) Vat(id string) string               { return strings.TrimPrefix(id, "plain:") }
+func (plainNames) Client(string) string               { return "" }
+func (plainNames) Reported(_, _ string)               {}
+func (plainNames) Method(m capnp.Method) capnp.Method { return m }
 
 // event returns a message as the vat of x sees it.
 func (x *Log) event(l trace.Line, at time.Time) trace.Event {

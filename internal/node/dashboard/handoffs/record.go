@@ -27,6 +27,7 @@ type record struct {
 	Ended   time.Time     `json:"ended,omitzero"` // zero while the handoff goes on, or if the vat does not see the end
 	Outcome Outcome       `json:"outcome"`
 	Err     string        `json:"error,omitempty"`
+	Clients Vats          `json:"clients,omitzero"` // the names that clients have given themselves; set only in what vats tell each other
 
 	teller string // the vat that recorded it
 }
