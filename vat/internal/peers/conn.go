@@ -16,6 +16,7 @@ import (
 type conn struct {
 	peer   *peer
 	hello  transport.Hello
+	local  transport.Hello
 	codec  *wire.Codec
 	actor  *transport.Actor
 	pid    *actor.PID
@@ -41,7 +42,7 @@ type conn struct {
 
 // newConn starts the actor of a connection. The session may be ended in the same turn.
 func (p *peer) newConn(t transport.Conn) (*conn, error) {
-	c := &conn{peer: p, hello: t.Peer(), codec: p.codec(), free: make(chan *arrival, maxArrivals)}
+	c := &conn{peer: p, hello: t.Peer(), local: t.Local(), codec: p.codec(), free: make(chan *arrival, maxArrivals)}
 	for range maxArrivals {
 		c.free <- &arrival{conn: c}
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A listening client is often behind a NAT that drops packets, and calls wait during a dial. So that dial is just long
@@ -22,15 +22,22 @@ func limitClientDial(ctx context.Context) (_ context.Context, stop func()) {
 	return ctx, func() { timer.Stop(); cancel(nil) }
 }
 
-// logUnreachable logs the first failed dial of each listening client, in a turn.
-func (ps *Peers) logUnreachable(id rpc.VatID, err error) {
-	if ps.warned[id] || ps.ctx.Err() != nil {
-		return
+// logUnreachable logs the first failed dial of each run of a listening client, in a turn.
+func (p *peer) logUnreachable(err error) {
+	if ps := p.all; ps.ctx.Err() == nil && ps.noteWarning(p.session) {
+		ps.repeats.Warn("cannot reach a listening client, so its calls are proxied", "peer", p.id, "err", err,
+			"remedy", "open or forward its port and set its ClientConfig.Advertise, or leave its ClientConfig.Listen empty")
+	}
+}
+
+// noteWarning records a warning about the listening client of s, and reports whether it is the first one for that run.
+func (ps *Peers) noteWarning(s *session.Session) bool {
+	if ps.warned[s.Peer()] == s.Run() {
+		return false
 	}
 	if len(ps.warned) >= maxUnreached {
 		clear(ps.warned)
 	}
-	ps.warned[id] = true
-	ps.repeats.Warn("cannot reach a listening client, so its calls are proxied", "peer", id, "err", err,
-		"remedy", "open or forward its port and set its ClientConfig.Advertise, or leave its ClientConfig.Listen empty")
+	ps.warned[s.Peer()] = s.Run()
+	return true
 }

@@ -66,15 +66,21 @@ func TestForwardsAgain(t *testing.T) {
 	}
 }
 
-// Guests come and go, each with a new id. The forwarder must not remember all that the callee could not reach.
+// Guests come and go, and may come back as other processes. The forwarder forgets that the callee could not reach them.
 func TestUnreachableCallersAreForgotten(t *testing.T) {
 	b := newTestbed()
 	callee := b.v.Sessions()[0]
 	for i := range 1000 {
-		guest := &Session{peer: rpc.VatID(fmt.Sprint("guest", i))}
-		callee.countRelayed(&question{bypassFor: &answer{s: guest}, await: &rpc.Await{IsHeld: true}})
+		b.v.Turn(func() {
+			guest := b.v.Session(rpc.VatID(fmt.Sprint("guest", i)))
+			callee.countRelayed(&question{bypassFor: &answer{s: guest}, await: &rpc.Await{IsHeld: true}})
+			if len(callee.unreachable) != 1 {
+				t.Fatalf("the session knows %d unreachable callers, want the one that is connected", len(callee.unreachable))
+			}
+			guest.End(errCanceled)
+		})
 	}
-	if n := len(callee.unreachable); n > 10 {
+	if n := len(callee.unreachable); n > 0 {
 		t.Errorf("the session remembers %d callers that have left", n)
 	}
 }

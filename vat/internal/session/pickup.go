@@ -146,13 +146,13 @@ func (v *Core) queueRetry(d *detour) {
 }
 
 // dialIntroduced connects to peer in the background, if there is room.
-func (v *Core) dialIntroduced(peer rpc.VatID, addresses []string) {
+func (v *Core) dialIntroduced(peer rpc.VatID, addresses []string, introducer *Session) {
 	if !v.hasRoomForSession(peer) {
 		return
 	}
 	isNew := v.sessions[peer] == nil
 	s := v.Session(peer)
-	s.isIntroduced = true
+	s.refer(introducer)
 	s.AddAddresses(addresses)
 	if isNew { // Both vats retry their failed pickups after the first message: see RetryDetours.
 		s.whenOpen(nil, func(err error) {

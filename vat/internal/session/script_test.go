@@ -33,6 +33,10 @@ type plan struct {
 	connected string // they have an idle session
 	apart     string // they can't connect
 
+	// Pairs of vats in which the order matters.
+	quiet   string // the second vat is quiet for the first until it answers, and may fall silent once, at any time
+	stalled string // packets from the first to the second wait until nothing else is left to do. By then, all calls must have ended
+
 	reconnects bool // dials after a cut may succeed
 
 	guest string              // this vat has no address

@@ -28,6 +28,8 @@ type scriptedVat struct {
 		greeted  bool // the session has sent its hello
 		wasCut   bool
 		isDialed bool // the session waits for the outcome of a dial that may fail
+
+		isQuiet, wasSilent bool
 	}
 
 	next     int // in the script
@@ -74,6 +76,7 @@ const (
 	resumes
 	picksUp
 	endsGrace
+	fallsSilent
 	redials
 	failsToDial
 	losesPeer
@@ -110,6 +113,7 @@ func newScriptedVat(p *plan, id int) *scriptedVat {
 		ID:           rpc.VatID(vatName(id)),
 		NewNonce:     func() rpc.Nonce { v.nonces++; return rpc.Nonce{byte(0xa + id), v.nonces} },
 		Bootstrap:    func(rpc.VatID) graph.Destination { return object.Hold() },
+		IsQuiet:      func(s *Session) bool { return v.peers[vatIndex(string(s.peer))].isQuiet },
 		EarlyReturns: map[rpc.Method]*EarlyReturn{methods[1]: {Content: earlyContent{}, Paths: paths[:1]}},
 	})
 	object = v.core.NewObject(nil)
@@ -120,6 +124,7 @@ func newScriptedVat(p *plan, id int) *scriptedVat {
 			v.peers[peer].greeted = true
 			v.open(peer)
 		}
+		v.peers[peer].isQuiet = strings.Contains(p.quiet, vatName(id)+vatName(peer))
 		if strings.Contains(p.knows, vatName(id)+vatName(peer)) {
 			v.turn(func() { v.vars[vatName(peer)] = v.peers[peer].session.Bootstrap() })
 		}
@@ -154,6 +159,9 @@ func (v *scriptedVat) ownEvents() (all []event) {
 		if p.session != nil && resultsWaitFor(p.session) {
 			all = append(all, event{kind: endsGrace, peer: peer})
 		}
+		if v.mayFallSilent(peer) {
+			all = append(all, event{kind: fallsSilent, peer: peer})
+		}
 		if p.isDialed {
 			all = append(all, event{kind: failsToDial, peer: peer})
 		}
@@ -162,6 +170,18 @@ func (v *scriptedVat) ownEvents() (all []event) {
 		}
 	}
 	return all
+}
+
+// mayFallSilent reports whether the owner of the core would call SetSilent after a while.
+func (v *scriptedVat) mayFallSilent(peer int) bool {
+	s := v.peers[peer].session
+	switch {
+	case s == nil || !strings.Contains(v.plan.quiet, vatName(v.id)+vatName(peer)):
+		return false
+	case s.IsSilent():
+		return s.answers.has((*answer).mayRepeat)
+	}
+	return !v.peers[peer].wasSilent && (s.AwaitsPeer() || slices.ContainsFunc(s.pending, func(p pendingStart) bool { return p.isHandoff }))
 }
 
 // resultsWaitFor reports whether the results of a forwarded call wait for s to connect.
@@ -204,6 +224,9 @@ func (v *scriptedVat) handle(e event) {
 			v.contents++
 		}
 		mustSucceed(p.session.Receive(m))
+		if p.session.TakeAnswered() {
+			p.isQuiet = false
+		}
 	case runsScript:
 		v.next++
 		for _, s := range v.plan.steps[v.id][v.next-1] {
@@ -216,6 +239,9 @@ func (v *scriptedVat) handle(e event) {
 		v.turn(func() { v.core.AgeContacts(); v.core.AgeContacts(); v.core.AdvanceHandoffs() })
 	case endsGrace:
 		v.turn(func() { v.core.Tick(connectGrace) })
+	case fallsSilent:
+		p.wasSilent = true
+		v.turn(func() { p.session.Probe(); p.session.SetSilent(errors.New("no answer")) })
 	case redials:
 		v.greet(e.peer)
 	case failsToDial, losesPeer:

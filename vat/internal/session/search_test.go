@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"iter"
 	"slices"
+	"strings"
 )
 
 // A search covers every order of the steps of a plan. Two reductions make that feasible:
@@ -53,6 +54,8 @@ type worldState struct {
 	vats   [maxVats]*vatState
 	queues [maxVats][maxVats]*queue // by sender and receiver
 	fault  faults                   // that has happened
+
+	isStalled bool // see plan.stalled
 
 	// What the search has decided about the next steps.
 	waits   [maxVats]wait // a stack: each wait is of the vat on which the one before it waits
@@ -148,7 +151,13 @@ func (s *search) start() (w worldState) {
 		vat := vatIndex(line)
 		w = s.deliverAll(s.take(w, step{vat, event{kind: runsScript}, w.vats[vat]}))
 	}
+	w.isStalled = s.plan.stalled != ""
 	return w
+}
+
+// isStalled reports whether packets from one vat to another have to wait.
+func (s *search) isStalled(w *worldState, from, to int) bool {
+	return w.isStalled && strings.Contains(s.plan.stalled, vatName(from)+vatName(to))
 }
 
 func (s *search) deliverAll(w worldState) worldState {
@@ -249,7 +258,7 @@ func (s *search) visitVat(w worldState, vat int, due []step) (orders float64) {
 		}
 	}
 	for peer := range s.plan.vats {
-		if w.queues[peer][vat].first == nil && !hasPair(s.plan.apart, vat, peer) {
+		if w.queues[peer][vat].first == nil && !hasPair(s.plan.apart, vat, peer) && !s.isStalled(&w, peer, vat) {
 			await(wait{vat: int8(vat), on: int8(peer)})
 		}
 	}
@@ -294,6 +303,13 @@ func (s *search) visitIdle(w worldState) (orders float64) {
 			next.unaware[x.event.peer] = true // the orders in which it notices at once are counted already
 		}
 		orders += s.visitAfter(next, x)
+	}
+	if w.isStalled {
+		if w.fault == noFault {
+			s.checkCalls(&w)
+		}
+		w.isStalled = false
+		return orders + s.visit(w)
 	}
 	hasDeadline := false
 	for i, v := range s.survivors(&w) {
@@ -342,7 +358,7 @@ func (s *search) dueSteps(w *worldState, steps []step) []step {
 		}
 		for peer := range s.plan.vats {
 			q := w.queues[peer][i]
-			if q.first != nil && q.first != endOfConnection {
+			if q.first != nil && q.first != endOfConnection && !s.isStalled(w, peer, i) {
 				steps = append(steps, step{i, event{kind: receives, peer: peer, packet: q.first}, v})
 			}
 			if hasCrashed && i != bob && peer == bob && !v.hasLostBob || !hasCrashed && q.isClosed {

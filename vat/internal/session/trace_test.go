@@ -53,6 +53,8 @@ func (s *search) show(x step) string {
 		return vat + " runs its background pickups"
 	case endsGrace:
 		return vat + " stops waiting for its connection to " + peer
+	case fallsSilent:
+		return vat + " takes " + peer + " for silent"
 	case redials:
 		return vat + " dials " + peer + " again"
 	case failsToDial:

@@ -1,0 +1,168 @@
+package links
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// The longest that calls wait because of a cut link: the first ones, and later ones.
+const firstWait, laterWait = 15 * time.Second, 3 * time.Second
+
+// TestCutLink begins each use some seconds after a cut, repeats it for some minutes, and checks that the link is used again
+// after it has healed.
+func TestCutLink(t *testing.T) {
+	longtests.Slow(t)
+	type setting struct {
+		caller, host role
+		way          string // the packets that are dropped: "both", "out" of the caller, or "in"
+		isConnected  bool   // the two have a session before the cut
+	}
+	var settings []setting
+	for _, roles := range [][2]role{{member, member}, {member, listener}, {client, member}, {listener, listener}} {
+		for _, way := range []string{"both", "out", "in"} {
+			settings = append(settings, setting{roles[0], roles[1], way, true})
+		}
+		settings = append(settings, setting{roles[0], roles[1], "both", false})
+	}
+	for i, s := range settings {
+		for j, u := range uses {
+			if !longtests.Enabled() && j != (i+4)%len(uses) { // This offset gives one direction the tail call with a reference.
+				continue
+			}
+			t.Run(fmt.Sprintf("%s,%s,%s,%v,%s", s.caller, s.host, s.way, s.isConnected, u.name), func(t *testing.T) {
+				t.Parallel()
+				simulate(t, func(t *testing.T, w *world) {
+					alice, carol := w.start("alice", s.caller), w.start("carol", s.host)
+					if s.isConnected {
+						uses[0].check(alice, carol, time.Second)
+					}
+					time.Sleep(100 * time.Millisecond)
+					if s.way != "in" {
+						w.PartitionOneWay("alice", "carol")
+					}
+					if s.way != "out" {
+						w.PartitionOneWay("carol", "alice")
+					}
+					time.Sleep(3 * time.Second)
+					u.check(alice, carol, firstWait)
+					for range longtests.Pick(8, 20) {
+						time.Sleep(15 * time.Second)
+						u.check(alice, carol, laterWait)
+					}
+					kept := alice.pick(carol)
+					w.Heal()
+					time.Sleep(3 * time.Minute)
+					if must(0, kept.Run(w.ctx, w.next(), 0, nil)); !alice.isDirect(kept, carol) {
+						t.Error("the reference is still proxied")
+					}
+					w.checkJournal()
+					if a, c := alice.warningsAbout(carol), carol.warningsAbout(alice); len(a) != 1 || len(c) > 1 {
+						t.Errorf("want one warning of Alice, and at most one of Carol:\n%q\n%q", a, c)
+					}
+				})
+			})
+		}
+	}
+}
+
+// TestCutLinkIsCounted shows that the caller and the forwarder say why calls are proxied.
+func TestCutLinkIsCounted(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		alice, carol := w.start("alice", member), w.start("carol", member)
+		w.cut(alice, carol)
+		time.Sleep(3 * time.Second)
+		must(0, w.callTwice(alice.pick(carol)))
+		if a, b := proxied(alice.Vat(), "unreachable"), proxied(w.Node("bob").Vat(), "not_picked_up"); a != 2 || b != 2 {
+			t.Errorf("Alice has counted %d calls, and Bob %d, want 2", a, b)
+		}
+		must(0, alice.desk.Run(w.ctx, "carol", 0, 0, nil))
+		if n := proxied(w.Node("bob").Vat(), "no_route"); n != 1 {
+			t.Errorf("Bob has counted %d tail calls, want 1", n)
+		}
+	})
+}
+
+// TestSeveralCutLinks shows that one host's timeout doesn't make the caller forget another's.
+func TestSeveralCutLinks(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		alice, hosts := w.start("alice", client), []*party{w.start("carol", member), w.start("dave", member)}
+		for _, host := range hosts {
+			w.cut(alice, host)
+			uses[0].check(alice, host, firstWait)
+		}
+		for i := range 6 {
+			time.Sleep(90 * time.Second)
+			uses[0].check(alice, hosts[i%2], laterWait)
+		}
+	})
+}
+
+// TestSentCallIsNotRepeated cuts the link just after the host has answered. The next call follows its Accept, and may have run.
+func TestSentCallIsNotRepeated(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		alice, carol := w.start("alice", member), w.start("carol", member)
+		uses[0].check(alice, carol, time.Second)
+		w.PartitionOneWay("carol", "alice")
+		err := uses[1].calls(w, alice, "carol")
+		if err == nil || vat.CodeOf(err) == vat.NotRun {
+			t.Errorf("the call has ended with %v, want an unknown outcome", err)
+		}
+		w.Heal()
+		time.Sleep(time.Minute)
+		w.checkJournal()
+	})
+}
+
+// TestShortCutKeepsSession heals the link after the host has fallen silent, and before TCP gives up.
+func TestShortCutKeepsSession(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		alice, carol := w.start("alice", member), w.start("carol", member)
+		direct := alice.pick(carol)
+		w.cut(alice, carol)
+		time.Sleep(3 * time.Second)
+		waiting := make(chan error, 1)
+		go func() { waiting <- direct.Run(w.ctx, 0, 0, nil) }()
+		j := alice.pick(carol)
+		time.AfterFunc(10*time.Second, w.Heal)
+		for range 1500 {
+			must(0, j.Run(vat.OneWay(w.ctx), w.next(), 0, nil))
+			time.Sleep(10 * time.Millisecond)
+		}
+		must(0, j.Run(w.ctx, w.next(), 0, nil))
+		if err := <-waiting; err != nil || !alice.isDirect(j, carol) {
+			t.Errorf("the direct call has returned %v; the other reference is direct: %v", err, alice.isDirect(j, carol))
+		}
+		w.checkJournal()
+	})
+}
+
+// TestBurstToQuietHost makes more calls than Limits.Pipelined while a healthy host has yet to answer.
+func TestBurstToQuietHost(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		carol := w.start("carol", member)
+		w.limits.Pipelined = 100
+		alice := w.start("alice", member)
+		uses[0].check(alice, carol, time.Second)
+		time.Sleep(5 * time.Second)
+		j := alice.desk.Pick(w.ctx, "carol")
+		time.Sleep(20 * time.Millisecond)
+		w.cut(alice, carol)
+		time.AfterFunc(100*time.Millisecond, w.Heal)
+		var calls sync.WaitGroup
+		errs := make([]error, 2*w.limits.Pipelined)
+		for i := range errs {
+			calls.Go(func() { errs[i] = j.Run(w.ctx, 0, 0, nil) })
+		}
+		calls.Wait()
+		for _, err := range errs {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}

@@ -1,0 +1,48 @@
+package session
+
+// A Relation says what the peer is to this vat, and so which of its claims this vat believes.
+type Relation uint8
+
+const (
+	// Outsider is any other peer, and each one before its connection is made.
+	Outsider Relation = iota
+	// Member is a peer in this vat's directory. It is believed about the callers of the calls that it passes on.
+	Member
+	// Gateway is a node to which this vat is a client. As with a member, what it passes on counts against each caller's limits.
+	Gateway
+	// FellowClient is a client to which this vat is a client, too.
+	FellowClient
+)
+
+// SetRelation sets the relation of a peer that Locate hasn't found in the directory.
+func (s *Session) SetRelation(r Relation) { s.relation = r }
+
+// Relation returns what the peer is to this vat.
+func (s *Session) Relation() Relation { return s.relation }
+
+// isNode reports whether the peer passes calls on for many callers, and keeps each of them within its limits.
+func (s *Session) isNode() bool { return s.relation == Member || s.relation == Gateway }
+
+// A referral says who has introduced this vat to the peer. Hosts admit more peers on a node's word than on an outsider's.
+type referral uint8
+
+const (
+	notReferred referral = iota
+	referredByOutsider
+	referredByNode
+)
+
+// refer records that the peer of introducer has introduced this vat to the peer of s. introducer is nil if its session has ended.
+func (s *Session) refer(introducer *Session) {
+	if introducer != nil && introducer.isNode() {
+		s.referral = referredByNode
+	} else {
+		s.referral = max(s.referral, referredByOutsider)
+	}
+}
+
+// IsIntroduced reports whether this vat was introduced to the peer in this session: for a handoff, or a forwarded call.
+func (s *Session) IsIntroduced() bool { return s.referral != notReferred }
+
+// IsIntroducedByNode reports whether a node has made one of those introductions.
+func (s *Session) IsIntroducedByNode() bool { return s.referral == referredByNode }
