@@ -130,6 +130,8 @@ func TestWrongCommandLines(t *testing.T) {
 		{"trace is a folder", []string{"demo", "--trace", t.TempDir()}, "is a directory"},
 		{"extra argument", []string{"demo", "alice"}, `unexpected argument "alice": want: vatnode demo`},
 		{"missing argument", []string{"publish"}, "NAME is missing, as in: vatnode publish greeting --data carol"},
+		{"nothing to create", []string{"id", "--create"}, "FILE is missing, as in: vatnode id --create"},
+		{"empty name to create", []string{"id", "--create", ""}, "FILE is missing"},
 		{"two outputs", []string{"demo", "--actors", "--mermaid"}, "use one of them"},
 		{"unknown flag", []string{"demo", "--fast"}, "unknown flag: --fast (vatnode demo --help"},
 		{"flag with a typo", []string{"run", "--jion", "x"}, "did you mean --join?"},

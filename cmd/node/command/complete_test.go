@@ -52,6 +52,8 @@ func TestCompletion(t *testing.T) {
 		{"member", []string{"ping", ""}, "store\talive\n"},
 		{"value of a flag", []string{"run", "--log-level", ""}, "debug\ninfo\n"},
 		{"file of a flag", []string{"run", "--gossip-key", ""}, ":0\n"}, // The shell completes it.
+		{"flag", []string{"id", "--cr"}, "--create\tcreate FILE"},
+		{"file to create", []string{"id", "--create", ""}, ":0\n"},
 		{"file with an ending", []string{"run", "--config", ""}, "toml\n:8\n"},
 		{"member of a flag", []string{"describe", "--via", ""}, "store\talive\n"},
 		{"no node", []string{"call", "--data", v.data("none"), ""}, "no node runs on"},

@@ -32,8 +32,11 @@ func newIDCommand() *cobra.Command {
 		Long: `Prints the node's vat ID, which is "ed25519:" followed by its public key. Use such IDs in the --allow file. --json adds
 the node's name, addresses, gossip address, start time and process ID.
 
-If FILE is given, it prints the ID of that key file or data directory without contacting a node.`,
-		Example: "  vatnode id --data carol\n  vatnode id client.pem >>allowed",
+If FILE is given, it prints the ID of that key file or data directory without contacting a node.
+
+With --create, it first creates FILE with a new key, which only you can read. Use that to admit a client before its first
+Dial, and set its ClientConfig.Key to FILE. An existing file is never replaced: if it has a key, its ID is printed.`,
+		Example: "  vatnode id --data carol\n  vatnode id client.pem >>allowed\n  vatnode id --create worker.pem >>allowed",
 	}, func(ctx context.Context, q *query, _ []string) error {
 		s, err := q.node.Status(ctx)
 		if err != nil {
@@ -41,10 +44,18 @@ If FILE is given, it prints the ID of that key file or data directory without co
 		}
 		return q.print(status{s.Name, s.ID, s.Addresses, s.Gossip, time.Unix(0, s.Started), s.Process}, s.ID+"\n")
 	}))
+	create := cmd.Flags().Bool("create", false, "create FILE with a new key, unless it exists")
 	ofNode := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
+		switch {
+		case *create && (len(args) == 0 || args[0] == ""):
+			return errors.New("FILE is missing, as in: vatnode id --create worker.pem")
+		case len(args) == 0:
 			return ofNode(cmd, args)
+		case *create:
+			if err := createKey(args[0]); err != nil {
+				return &failure{err}
+			}
 		}
 		id, err := idOfKey(args[0])
 		if err != nil {
@@ -58,6 +69,20 @@ If FILE is given, it prints the ID of that key file or data directory without co
 // keyFile is the file of the node's key in a data folder.
 const keyFile = "key.pem"
 
+// createKey creates a key file, unless path exists. It changes no existing file, not even its mode.
+func createKey(path string) error {
+	info, err := os.Lstat(path)
+	switch {
+	case os.IsPathSeparator(path[len(path)-1]) || err == nil && info.IsDir():
+		return fmt.Errorf("%s names a directory: want a file, such as %s", path, filepath.Join(path, keyFile))
+	case errors.Is(err, fs.ErrNotExist):
+		_, err = transport.LoadIdentityLoosely(path) // If another process is faster, its key stays.
+	case err == nil && info.Mode()&fs.ModeSymlink != 0:
+		return fmt.Errorf("%s is a symbolic link: name the key file itself", path)
+	}
+	return err
+}
+
 // idOfKey returns the vat id for a key file, or for the key in a data folder.
 func idOfKey(path string) (transport.VatID, error) {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -68,7 +93,7 @@ func idOfKey(path string) (transport.VatID, error) {
 		return "", fmt.Errorf("%s %s: want the %s of a data directory, or the key file of a program", path, e.Problem, keyFile)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%w: a node or program creates its key when it first starts", err)
+		return "", fmt.Errorf("%w: a node or program creates its key when it first starts, and vatnode id --create does so beforehand", err)
 	}
 	if err != nil {
 		return "", err
