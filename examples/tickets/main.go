@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/tickets/ticketapi"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
 )
 
 func serve(ctx context.Context, node *vatwork.Node, b bank) (*saved.Service, error) {
@@ -64,7 +65,7 @@ func run(ctx context.Context) (err error) {
 	evening := time.Now().Format(time.DateTime) // Objects stay when the program ends, so each run has a show of its own.
 	for seat, customer := range []string{"Alice", "Bob", "Carol"} {
 		seat = min(seat, 1) // Carol wants the seat that Bob has.
-		step, err := orders.At(node, evening+" "+customer).Buy(ctx, evening, uint32(seat))
+		step, err := buySeat(ctx, orders.At(node, evening+" "+customer), evening, uint32(seat))
 		if err != nil {
 			return err
 		}
@@ -72,4 +73,10 @@ func run(ctx context.Context) (err error) {
 	}
 	fmt.Println(len(b.charged), "customers were charged")
 	return nil
+}
+
+// buySeat waits for an order's outcome. If the bank fails, the order is reloaded, which interrupts Buy. It is safe to call again.
+func buySeat(ctx context.Context, order ticketapi.Order, show string, seat uint32) (step ticketapi.Step, err error) {
+	err = vat.Retry(ctx, func() (err error) { step, err = order.Buy(ctx, show, seat); return err })
+	return step, err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -64,6 +65,25 @@ func TestCrashWhilePaying(t *testing.T) {
 	if again := <-charges; again != "1" {
 		t.Errorf("the next node charged order %q, want the same one", again)
 	}
+}
+
+// TestBankFailsOnce expects that the customer gets the seat, and no error.
+func TestBankFailsOnce(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		var hasFailed atomic.Bool
+		sim.Deploy("host", func(ctx context.Context, node *vatwork.Node) error {
+			_, err := serve(ctx, node, bankFunc(func(context.Context, string) error {
+				if !hasFailed.Swap(true) {
+					return errors.New("the bank is closed")
+				}
+				return nil
+			}))
+			return err
+		})
+		if step, err := buySeat(t.Context(), orders.At(sim.Node("host"), "1"), "hamlet", 7); step != ticketapi.StepSold || err != nil {
+			t.Errorf("buySeat() = %v, %v, want sold", step, err)
+		}
+	})
 }
 
 // TestRefusals sells a seat once, and releases the seats of customers who can't pay.
