@@ -137,6 +137,20 @@ func TestDashboardExplainsProxiedCalls(t *testing.T) {
 	})
 }
 
+// The same holds for a host whose session is open, but silent.
+func TestDashboardExplainsSilentHost(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		s := newHandoffScene(t, sim)
+		s.spectate(s.front)
+		sim.PartitionOneWay("arena", "front")
+		time.Sleep(5 * time.Second)
+		s.spectate(s.front)
+		want := openView(t, s.arena, "8080/handoffs")
+		time.Sleep(3 * time.Second)
+		want(`This node cannot reach the host 1 arena → hub → front front \(\w+\) has not answered within 5s`)
+	})
+}
+
 // If two members can't reach each other, the member that forwards calls between them shows why it has to proxy their results.
 func TestDashboardExplainsProxiedResults(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
