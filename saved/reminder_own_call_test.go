@@ -38,11 +38,28 @@ func (a auction) Run(ctx context.Context, step string) error {
 		return a.Run(ctx, "call close")
 	case "tail call close":
 		return auctions.At(saved.Node(ctx), "a").Run(vat.Tail(ctx), "close")
+	case "tail call close slowly":
+		time.Sleep(100 * time.Millisecond)
+		return a.Run(ctx, "tail call close")
+	case "tail call close with a timeout":
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		return a.Run(ctx, "tail call close")
+	case "tail call to b":
+		return auctions.At(saved.Node(ctx), "b").Run(vat.Tail(ctx), "tail call close")
 	case "close slowly":
 		time.Sleep(100 * time.Millisecond)
 	}
 	return saved.StartWrite(ctx, saved.Reminder("end", time.Time{}))
 }
+
+// A forwarder passes Run on with a tail call.
+type forwarder struct {
+	walletapi.WalletServer
+	to walletapi.Wallet
+}
+
+func (f forwarder) Run(ctx context.Context, step string) error { return f.to.Run(vat.Tail(ctx), step) }
 
 // TestReminderCallsItsObject has a reminder's first attempt cause its cancellation, and then fail. The attempt is retried if the
 // cancellation came from its own call, and not if it came from anywhere else.
@@ -67,6 +84,21 @@ func TestReminderCallsItsObject(t *testing.T) {
 		"one-way":     {2, func(ctx context.Context) error { return thenWait(self(ctx).Run(vat.OneWay(ctx), "call close")) }},
 		"one-way that outlasts the attempt": {2, func(ctx context.Context) error {
 			return self(ctx).Run(vat.OneWay(ctx), "close slowly")
+		}},
+		"tail call that outlasts the attempt": {2, func(ctx context.Context) error {
+			return self(ctx).Run(vat.OneWay(ctx), "tail call close slowly")
+		}},
+		"tail call with a timeout": {2, call("a", "tail call close with a timeout")},
+
+		"another object's tail call":                {1, call("b", "tail call close")},
+		"another object's tail call with a timeout": {1, call("b", "tail call close with a timeout")},
+		"tail calls there and back":                 {1, call("a", "tail call to b")},
+		"keyed call through another object":         {1, func(ctx context.Context) error { return vat.RetryWithKey(ctx, call("b", "tail call close")) }},
+		"one-way through another object": {1, func(ctx context.Context) error {
+			return thenWait(call("b", "tail call close")(vat.OneWay(ctx)))
+		}},
+		"plain object's tail call": {1, func(ctx context.Context) error {
+			return walletapi.NewWallet(forwarder{to: self(ctx)}).Run(ctx, "close")
 		}},
 
 		"unrelated context":   {1, func(ctx context.Context) error { return self(ctx).Run(context.Background(), "close") }},
@@ -110,6 +142,39 @@ func TestReminderCallsItsObject(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// TestCancellationThroughOtherNode has a reminder's call come back through a forwarder at each node. That ends the retries,
+// wherever the auction is.
+func TestCancellationThroughOtherNode(t *testing.T) {
+	for _, forwarders := range []string{"one", "two"} {
+		t.Run(forwarders, func(t *testing.T) {
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+				var attempts atomic.Int32
+				a := auction{remind: func(ctx context.Context, _ string) error {
+					vat.Go(ctx)
+					attempts.Add(1)
+					if err := vatwork.Find[walletapi.Wallet](saved.Node(ctx), "forwarder").Run(ctx, "close"); err != nil {
+						t.Error(err)
+					}
+					return errors.New("the mail server is down")
+				}}
+				for _, name := range []string{"one", "two"} {
+					sim.Deploy(name, servingWallets(sim, auctions, func() walletapi.WalletServer { return a }))
+				}
+				time.Sleep(5 * time.Second)
+				node := sim.Node(forwarders)
+				to := auctions.At(node, "a")
+				if err := errors.Join(vatwork.Publish(t.Context(), node, "forwarder", walletapi.NewWallet(forwarder{to: to})), to.Run(t.Context(), "open")); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(6 * time.Second)
+				if got := attempts.Load(); got != 1 {
+					t.Errorf("the reminder ran %d times, want once", got)
+				}
+			})
+		})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -13,17 +14,28 @@ import (
 )
 
 // A call that a running reminder makes on its own object counts as part of that run. Any reference may lead to the object, so all
-// of the reminder's calls carry a mark in their metadata. Only its own object recognizes the mark, and passes it on.
+// of the reminder's calls carry a mark in their metadata. Only its own object recognizes the mark, and passes it on. Any other
+// object drops it, even in a tail call.
 
 var markSeed = maphash.MakeSeed()
 
-// markOf returns the mark for all attempts of a reminder. It is a hash, so that other receivers learn nothing about the object.
+// markOf returns the mark for all attempts of a reminder. It consists of hashes, so that other receivers learn nothing about the object.
 func (o *Object) markOf(rem Reminder) string {
 	type run struct {
 		object, name string
 		due          int64
 	}
-	return strconv.FormatUint(maphash.Comparable(markSeed, run{o.host.Name(), rem.Name, rem.Due.UnixNano()}), 36)
+	return o.signMark(strconv.FormatUint(maphash.Comparable(markSeed, run{o.host.Name(), rem.Name, rem.Due.UnixNano()}), 36))
+}
+
+// signMark appends a hash by which the object recognizes its mark, even when the attempt is over.
+func (o *Object) signMark(run string) string {
+	return run + "." + strconv.FormatUint(maphash.Comparable(markSeed, [2]string{o.host.Name(), run}), 36)
+}
+
+func (o *Object) isOwnMark(mark string) bool {
+	run, _, isSigned := strings.Cut(mark, ".")
+	return isSigned && mark == o.signMark(run)
 }
 
 // IsMarkOf reports whether mark, a result of CallerMark, is that of one of the object's reminders.
@@ -68,15 +80,16 @@ func (a *Activation) beginAttempt(ctx context.Context, rem Reminder) (_ context.
 }
 
 // inheritMark returns the context for a method. If a running reminder of the object has called it, its own calls are marked, too.
+// Its tail call keeps the mark even after the attempt, because it stands for the reminder's call.
 func (a *Activation) inheritMark(ctx context.Context) context.Context {
-	a.attempts.mu.Lock()
-	running := slices.Clone(a.attempts.running)
-	a.attempts.mu.Unlock()
-	if len(running) == 0 {
+	mark := a.Object.CallerMark(ctx)
+	if !a.Object.isOwnMark(mark) {
 		return ctx
 	}
-	mark := a.Object.CallerMark(ctx)
-	for _, x := range running {
+	ctx = context.WithValue(ctx, capability.OwnReminderMarkKey{}, true)
+	a.attempts.mu.Lock()
+	defer a.attempts.mu.Unlock()
+	for _, x := range a.attempts.running {
 		if x.mark == mark {
 			return x.markCalls(ctx)
 		}
