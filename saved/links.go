@@ -37,8 +37,9 @@ func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 // Erase waits for the object's turn, and fails as overloaded if one method blocks it for five seconds. So an object can't erase
 // itself: it sends a message to another one that does, as in docs/patterns.md.
 //
-// Erase covers all stores known to the cluster. It fails if one of them is down, but a store that has been down for ten
-// minutes is forgotten, and keeps its saved references. So is one whose node has restarted, until that calls [Open].
+// Erase covers all stores of saved references that the cluster knows. It fails as disconnected while one of them isn't open, as
+// between its node's start and [Open]. To outlast a restart, call it in [vat.Retry]. A store that has been missing for ten minutes
+// counts as retired, and keeps its saved references.
 //
 // Erase does not overwrite anything. Old data can remain in the free pages of objects.db until they are reused, in
 // PostgreSQL's dead rows and log, and in exports and backups.

@@ -73,7 +73,7 @@ func (s *directoryServer) Tell(_ context.Context, says directoryapi.News, answer
 	if r.ctx.Err() != nil {
 		return own, errClosing
 	}
-	return r.table.news(nil, true).told(), nil
+	return r.withStores(r.table.news(nil, true)), nil
 }
 
 // Get implements directoryapi.PeerServer.

@@ -140,7 +140,7 @@ func (r *Registry) exchange(id transport.VatID, m message) error {
 	ctx, cancel := r.bounded(r.ctx)
 	defer cancel()
 	return r.call(ctx, id, func(p directoryapi.Peer) error {
-		says, err := p.Tell(ctx, m.news.told(), m.ask)
+		says, err := p.Tell(ctx, r.withStores(m.news), m.ask)
 		if err != nil || !m.ask {
 			return err
 		}

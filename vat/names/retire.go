@@ -6,6 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
@@ -56,7 +57,8 @@ func (r *Registry) keepForShutdowns() {
 	local, sole, kept := r.adapter(), map[string]bool{}, map[string]capnp.Client{}
 	r.mu.Lock()
 	for name, o := range r.table.own {
-		if o.held && o.Publisher == r.cfg.ID && !o.isShared() {
+		isSole := !o.isShared() || storeapi.IsLinks(name) // A shared store has a group's name, but only one node at a time.
+		if o.held && o.Publisher == r.cfg.ID && isSole {
 			kept[name] = o.pub.published.AddRef()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/api/memberapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -238,6 +239,9 @@ func (s *directoryServer) Describe(ctx context.Context, name string) (directorya
 
 // List implements directoryapi.DirectoryServer.
 func (s *directoryServer) List(ctx context.Context, after string) (entries []directoryapi.Entry, more bool, err error) {
+	if after == storeapi.KnownStoresCursor {
+		return s.registry.listStores(), false, nil
+	}
 	records, more := page(s.registry.list(ctx), after)
 	for _, r := range records {
 		entries = append(entries, s.registry.named(r).entry())

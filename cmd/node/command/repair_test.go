@@ -281,3 +281,16 @@ func firstError[T any](all iter.Seq2[T, error]) error {
 	}
 	return errors.New("it is empty")
 }
+
+// TestEraseCommandBeforeOpen erases through a node that has restarted, and hasn't opened its store of saved references again.
+func TestEraseCommandBeforeOpen(t *testing.T) {
+	longtests.Slow(t)
+	t.Parallel()
+	cluster := nodetest.New(t)
+	node := cluster.Start("host")
+	store := must(saved.Open(t.Context(), node, saved.Options{}))
+	check(t, errors.Join(node.Close(), store.Close()))
+	node = cluster.Start("host")
+	must(saved.Serve(t.Context(), node, saved.ServeOptions{}, storedRooms("room", nil)))
+	runSaved(t, exitGone, "counts as retired", "erase", "room/a", "--data", node.Data())
+}

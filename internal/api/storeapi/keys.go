@@ -45,8 +45,18 @@ func IsStore(name string) bool {
 	return has && err == nil && len(key) == ed25519.PublicKeySize
 }
 
+// KnownStoresCursor makes Directory.list return the names of all stores that are open, or were lately. It sorts after any name, so
+// earlier releases return nothing. Metadata wouldn't pass a control socket.
+const KnownStoresCursor = "\U0010FFFFstores"
+
 // LinksName returns the name of the Links of the store that is published under a name.
 func LinksName(store string) string { return "saved@" + strings.TrimPrefix(store, StorePrefix) }
+
+// IsLinks reports whether name is a result of LinksName.
+func IsLinks(name string) bool {
+	key, has := strings.CutPrefix(name, LinksName(""))
+	return has && IsStore(StorePrefix+key)
+}
 
 // AnyLinksName is the name of the group with the Links of all stores.
 const AnyLinksName = "saved@any"

@@ -1,11 +1,12 @@
 // Package datadir reads and writes the files of a node. Its data folder has
 //
-//	key.pem     the key: see transport.LoadIdentity
-//	epoch       the number of the latest start: see transport.NextEpoch
-//	lock        locked while the node runs
-//	contacts    gossip addresses of members, for the next start
-//	expulsions  the result of cluster.Node.Decisions
-//	owners      the nodes that own file-backed kinds: see package owners
+//	key.pem       the key: see transport.LoadIdentity
+//	epoch         the number of the latest start: see transport.NextEpoch
+//	lock          locked while the node runs
+//	contacts      gossip addresses of members, for the next start
+//	expulsions    the result of cluster.Node.Decisions
+//	owners        the nodes that own file-backed kinds: see package owners
+//	known-stores  the cluster's stores of saved references: see package knownstores
 //
 // Package saved adds saved.db and objects.db, and package control a socket.
 //

@@ -25,6 +25,7 @@ const (
 	contactsName   = "contacts"
 	expulsionsName = "expulsions"
 	ownersName     = "owners"
+	storesName     = "known-stores"
 	objectsName    = "objects.db" // written by package saved
 	referencesName = "saved.db"   // written by package saved
 )
@@ -37,7 +38,7 @@ func Contains(path string, otherNames ...string) bool {
 		return err == nil
 	}
 	isName := func(own string) bool { return strings.EqualFold(own, name) } // Some file systems ignore case.
-	own := append([]string{lockName, epochName, keyName, contactsName, expulsionsName, ownersName, objectsName, referencesName}, otherNames...)
+	own := append([]string{lockName, epochName, keyName, contactsName, expulsionsName, ownersName, storesName, objectsName, referencesName}, otherNames...)
 	return slices.ContainsFunc(own, isName) && (has(keyName) && has(lockName) || has(objectsName) || has(referencesName))
 }
 
@@ -74,7 +75,7 @@ func Open(path string, isLoose bool) (*Folder, error) {
 		return nil, setting.Errorf("{Data} %s: locking it: %w", path, err)
 	}
 	strict.Reclaim(lock)
-	for _, name := range []string{epochName, contactsName, expulsionsName, ownersName} {
+	for _, name := range []string{epochName, contactsName, expulsionsName, ownersName, storesName} {
 		reclaim(filepath.Join(path, name))
 	}
 	return &Folder{path, lock}, nil

@@ -4,8 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+
+	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/errcode"
@@ -142,22 +147,42 @@ func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 
 // RevokeLinks revokes all references to an object by key, in all stores that the cluster knows.
 func RevokeLinks(ctx context.Context, at vatwork.Finder, kind, key string) error {
-	d := at.Directory()
-	defer d.Release()
-	records, err := names.List(ctx, d)
+	stores, err := knownStores(ctx, at)
 	if err != nil {
 		return err
 	}
-	isDone := map[string]bool{}
-	for _, r := range records {
-		if !storeapi.IsStore(r.Name) || r.State == names.Absent || isDone[r.Name] {
-			continue
-		}
-		isDone[r.Name] = true
-		err := atStore(ctx, at, storeapi.LinksName(r.Name), func(links storeapi.Links) error { return links.RevokeAll(ctx, kind, key) })
+	for _, store := range slices.Sorted(maps.Keys(stores)) {
+		err := atStore(ctx, at, storeapi.LinksName(store), func(links storeapi.Links) error { return links.RevokeAll(ctx, kind, key) })
 		if err != nil {
-			return errcode.Annotate(fmt.Sprintf("the links in the store of node %s", r.HolderName), err)
+			return errcode.Annotate("the links in "+stores[store], err)
 		}
 	}
 	return nil
+}
+
+// knownStores returns a description of each store, by its name. That includes the stores that were open lately, because their
+// nodes may be restarting.
+func knownStores(ctx context.Context, at vatwork.Finder) (map[string]string, error) {
+	d := at.Directory()
+	defer d.Release()
+	records, err := names.List(ctx, d) // first, because it makes the node catch up with the other members
+	if err != nil {
+		return nil, err
+	}
+	directory := vat.FromClient[directoryapi.Directory](at.Vat(), capnp.Client(d.AddRef()))
+	defer directory.Release()
+	remembered, _, err := directory.List(ctx, storeapi.KnownStoresCursor)
+	if err != nil {
+		return nil, err
+	}
+	stores := map[string]string{}
+	for _, e := range remembered {
+		stores[e.Name] = fmt.Sprintf("the store %s, which counts as retired once it has been missing for %v", e.Name, names.Hold)
+	}
+	for _, r := range records {
+		if storeapi.IsStore(r.Name) && r.State != names.Absent {
+			stores[r.Name] = "the store of node " + r.HolderName
+		}
+	}
+	return stores, nil
 }
