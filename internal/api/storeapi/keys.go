@@ -58,6 +58,9 @@ func IsLinks(name string) bool {
 	return has && IsStore(StorePrefix+key)
 }
 
+// ClosedName returns the name of a group whose nodes have closed the store that was published under a name.
+func ClosedName(store string) string { return "closed@" + strings.TrimPrefix(store, StorePrefix) }
+
 // AnyLinksName is the name of the group with the Links of all stores.
 const AnyLinksName = "saved@any"
 

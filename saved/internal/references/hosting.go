@@ -9,6 +9,7 @@ import (
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // publish publishes the store. While a shared store changes its host, two nodes may have the name. Clients then move to the node that has
@@ -30,11 +31,25 @@ func (s *Store) publish(ctx context.Context) error {
 	return err
 }
 
-// withdrawLinks makes other members look for the store's next node.
-func (s *Store) withdrawLinks() {
-	for _, name := range []string{storeapi.AnyLinksName, storeapi.LinksName(s.name())} {
+// withdraw makes other vats look for the store's next node.
+func (s *Store) withdraw() {
+	for _, name := range []string{storeapi.AnyLinksName, storeapi.LinksName(s.name()), s.name()} {
 		_ = s.Node.Withdraw(context.Background(), name) // The names of a node end with it.
 	}
+}
+
+// announceClose lets findStore tell this store from one that the cluster has never had, for as long as the node runs.
+func (s *Store) announceClose() {
+	sign := ref.New(nil, nil)
+	defer sign.Release()
+	_ = vatwork.Publish(context.Background(), s.Node, storeapi.ClosedName(s.name()), sign, vatwork.InGroup()) // The node may have closed.
+}
+
+// retractClose undoes an earlier announceClose of this node, if there was one.
+func (s *Store) retractClose() {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel() // Otherwise Withdraw would ask other members about a name that it doesn't know.
+	_ = s.Node.Withdraw(ctx, storeapi.ClosedName(s.name()))
 }
 
 // keepHolding takes the shared database again whenever it was lost, until ctx ends.
@@ -84,7 +99,7 @@ func (s *Store) awaitTasks() {
 	case <-done:
 	case <-s.database().Taken():
 		s.inUse.endLinks(errClosed)
-		s.withdrawLinks()
+		s.withdraw()
 		<-done
 	}
 }
@@ -122,7 +137,7 @@ func (s *Store) retryAndLog(ctx context.Context, failure string, f func() error)
 // leave shuts down all objects, and gives up the entries. Calls on the references fail with why.
 func (s *Store) leave(l *lease.Lease, why error) error {
 	l.Finish()
-	s.withdrawLinks()
+	s.withdraw()
 	s.inUse.endAll(why)
 	until := time.Now().Add(lease.Patience)
 	// The next host can't revoke calls that wait at an object by key, or references that narrowed calls have returned.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
+	"errors"
 	"fmt"
 	"time"
 
@@ -38,19 +39,29 @@ func Restore(ctx context.Context, directory func() names.Directory, host HostFun
 
 // findStore looks up the name of a store or front. The caller must release the result.
 func findStore(ctx context.Context, directory func() names.Directory, name string) (store capnp.Client, err error) {
+	var closer names.Record // of a node that has closed the store
 	_ = retry(ctx, func(ctx context.Context) error {
 		d := directory()
 		defer d.Release()
 		store, err = names.Lookup[capnp.Client](ctx, d, name)
-		if goneIn(err) != nil { // No node will admit this guest again.
+		if err == nil || goneIn(err) != nil { // No node will admit this guest again.
+			return nil
+		}
+		if errors.Is(err, vat.NoSuchName) && storeapi.IsStore(name) {
+			closer, _ = names.Describe(ctx, d, storeapi.ClosedName(name))
+		}
+		if closer.State == names.Live { // One that is gone may be restarting, which is worth the wait.
 			return nil
 		}
 		return err
 	})
-	if err != nil {
-		return capnp.Client{}, fmt.Errorf("saved: no node that can be reached has the store of the reference: %w", errcode.Unavailable(err))
+	switch {
+	case err == nil:
+		return store, nil
+	case closer.State != names.Absent:
+		return capnp.Client{}, errClosed
 	}
-	return store, nil
+	return capnp.Client{}, fmt.Errorf("saved: no node that can be reached has the store of the reference: %w", errcode.Unavailable(err))
 }
 
 // patience is how long a caller looks for a store, and then waits for its calls to go directly to the host, and no longer through the node that it has
