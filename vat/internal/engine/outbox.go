@@ -40,15 +40,20 @@ func (r *Ref) needOutbox(e *Engine) *outbox {
 func (r *Ref) newOutbox(e *Engine) *outbox {
 	o := new(outbox)
 	if r.source == nil || !o.copyRoute(r.source.outbox.Load(), e) {
-		e.Loop.Run(func() { o.refresh(e, r, false) })
+		e.Loop.Run(func() {
+			o.refresh(e, r, false)
+			if shortcutOf(r.to).binding != nil { // so that its relays count the first message
+				r.findRoute()
+			}
+		})
 	}
 	return o
 }
 
 // copyRoute copies the route of another outbox, which may be nil, and reports whether that route is current.
 //
-// It copies only routes to other vats. Calls on a local object can bypass the loop, and would overtake the messages that a sender
-// piles up there if it never waits for a turn.
+// It copies only routes to other vats. Calls on a local object can bypass the loop, but not while messages are on a detour, and a
+// sender that never waits for a turn would pile those up.
 func (o *outbox) copyRoute(from *outbox, e *Engine) bool {
 	if from == nil || !from.takesBundles.Load() {
 		return false

@@ -175,29 +175,9 @@ func newSettledRef(e *Engine, d graph.Destination) *Ref {
 	r.e.Store(e)
 	r.local.Store(settledOn(d))
 	r.enterLoop()
-	r.beginDetour() // Earlier calls of whoever passed the reference may still be on their way to the mailbox.
-	r.endDetour()
+	r.findRoute() // Earlier calls of whoever passed the reference may still be on their way to the mailbox.
 	return r
 }
-
-// beginDetour counts a call that is about to go through the loop.
-func (r *Ref) beginDetour() { r.detours.Add(1) }
-
-// endDetour is called in the turn that has put such a call on the reference.
-func (r *Ref) endDetour() {
-	b := settledOn(r.to)
-	if b != nil {
-		r.local.Store(b)
-	} else if b = r.findShortcut(); b == nil {
-		r.detours.Add(-1)
-		return
-	}
-	b.e.After((*detourEnded)(r)) // The call reaches the mailbox after the turn, and before the tasks.
-}
-
-type detourEnded Ref
-
-func (r *detourEnded) Do() { r.detours.Add(-1) }
 
 // settledOn returns the object that d leads to for good, with nothing in between that holds or checks calls, or nil.
 func settledOn(d graph.Destination) *binding {

@@ -18,6 +18,7 @@ import (
 // A Switch stands for the time that a relay has one session.Pass.
 type Switch struct {
 	session.Pass
+	Source *Source // of the relay
 
 	entering sync.RWMutex // Senders hold it for reading, and don't wait for anything meanwhile.
 	isClosed atomic.Bool
@@ -78,7 +79,23 @@ func (r *Ref) findShortcut() *binding {
 	case now.binding != nil && (known == nil || *known != now):
 		r.shortcut.Store(new(now))
 	}
+	if last := now.lastRelay(); r.source != nil && r.source.last.Load() != last {
+		r.source.last.Store(last)
+	}
 	return now.binding
+}
+
+// lastRelay returns the relay before the object, or nil if s leads to none.
+func (s *shortcut) lastRelay() *Source {
+	if s.binding == nil {
+		return nil
+	}
+	return cmp.Or(s.switches[1], s.switches[0]).Source
+}
+
+// hasDetours reports whether calls on any reference to the relays of s may not be in the mailbox yet.
+func (s *shortcut) hasDetours() bool {
+	return s.switches[0].Source.detours.Load() != 0 || s.switches[1] != nil && s.switches[1].Source.detours.Load() != 0
 }
 
 // enter reports whether calls of an interface can take s. Then the route doesn't change until leave.
@@ -111,7 +128,17 @@ var errNoShortcut = errors.New("no shortcut")
 // meanwhile. So only those qualify that are intact after a refusal.
 func (s *shortcut) send(ctx context.Context, c *Call) error {
 	if r := c.to; r.detours.Load() != 0 || r.isReleased() || r.isIntercepted() || s.binding.e != c.e || c.hasFunction() ||
-		!c.maySkipLoop() || c.mode == posted && !c.isSmall(0) || !s.enter(c.method.InterfaceID) {
+		!c.maySkipLoop() || c.mode == posted && !c.isSmall(0) {
+		return errNoShortcut
+	}
+	if s.hasDetours() {
+		if c.mode != posted {
+			return errNoShortcut
+		}
+		// A message waits for those calls to arrive. If it followed them, it would be a detour for the next sender, and so on.
+		c.e.Loop.RunAfter(func() {})
+	}
+	if !s.enter(c.method.InterfaceID) {
 		return errNoShortcut
 	}
 	defer s.leave(len(s.switches))

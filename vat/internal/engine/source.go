@@ -20,6 +20,9 @@ type Source struct {
 	// New references begin with the route that earlier ones have found.
 	host   atomic.Pointer[session.Session]
 	outbox atomic.Pointer[outbox] // of the latest message
+	last   atomic.Pointer[Source] // the last relay of their shortcut, or nil
+
+	detours atomic.Int32 // see detour
 }
 
 // ExpectHostOf records that the relay's calls probably go to the same vat as those on r.

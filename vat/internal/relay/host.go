@@ -106,6 +106,7 @@ func (x *Relay) openSwitch() {
 	}
 	answer := x.cfg.Answer
 	s := &engine.Switch{Pass: session.Pass{To: x.to, Takes: func(id uint64) bool { return capability.BuiltinOf(id) == capability.NotBuiltin && answer[id] == nil }}}
+	s.Source = &x.source
 	x.source.Object.Pass = &s.Pass
 	x.current.Store(s)
 }
