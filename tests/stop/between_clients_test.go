@@ -19,8 +19,8 @@ import (
 
 // betweenClients hosts feed at one client, and returns another client's reference to it. Neither has an address, so the
 // calls that the node "gateway" forwards keep depending on it.
-func (s stopTest) betweenClients(feed ticker.Ticker) ticker.Ticker {
-	ctx, gateway, registered := s.Context(), s.Start("gateway"), make(chan api.Receiver, 1)
+func (s stopTest) betweenClients(feed ticker.Ticker, set ...func(*vatwork.Config)) ticker.Ticker {
+	ctx, gateway, registered := s.Context(), s.Start("gateway", set...), make(chan api.Receiver, 1)
 	s.must(vatwork.Publish(ctx, gateway, "register", ticker.TickerFunc(func(_ context.Context, r ticker.Subscriber) error {
 		registered <- api.Receiver(r)
 		return nil

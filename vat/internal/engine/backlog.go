@@ -5,11 +5,14 @@ import (
 	"sync"
 )
 
-// A Backlog is a subscription, as the stop of a vat that has forwarded its call sees it.
+// A Backlog is a subscription, as the stop of a vat that has passed its call on sees it.
 type Backlog interface {
 	// Flush reports, without blocking, whether the backlog has been delivered. The first call fixes the backlog's end, so values
 	// that are published later don't count.
 	Flush() (isDone bool)
+
+	// End fails the subscription as disconnected, without blocking. One that is about to end by itself may finish.
+	End()
 }
 
 // backlogs has the subscriptions of a vat's running methods. An Incoming has no room for them in its size class.
@@ -18,7 +21,7 @@ type backlogs struct {
 	of map[*Incoming][]Backlog
 }
 
-// AddBacklog registers a subscription of m, for Engine.Flush.
+// AddBacklog registers a subscription of m, for Engine.Flush and Engine.EndSubscriptions.
 func (m *Incoming) AddBacklog(b Backlog) (remove func()) {
 	all := &m.e.drain.backlogs
 	all.mu.Lock()
@@ -40,15 +43,41 @@ func (m *Incoming) AddBacklog(b Backlog) (remove func()) {
 	}
 }
 
+// list returns the subscriptions of m.
+func (all *backlogs) list(m *Incoming) []Backlog {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return slices.Clone(all.of[m])
+}
+
 // Flush calls Backlog.Flush for each subscription of the method behind w, and reports whether all are done. A method whose
 // subscriptions have ended is never done, because what it does afterwards is ordinary work.
 func (e *Engine) Flush(w Work) (isDone bool) {
-	all := &e.drain.backlogs
-	all.mu.Lock()
-	own := slices.Clone(all.of[w.at.at])
-	all.mu.Unlock()
+	own := e.drain.backlogs.list(w.at.at)
 	if len(own) == 0 {
 		return w.at.at == nil || !w.at.at.isSubscription()
 	}
 	return len(slices.DeleteFunc(own, Backlog.Flush)) == 0
+}
+
+// EndSubscriptions ends the subscriptions of a method that IsSubscribed, in a turn. The stop repeats that until they are gone, and
+// then the method is ordinary work again. If the method is at a peer, the next question to that peer passes the request on.
+func (e *Engine) EndSubscriptions(w Work) {
+	m := w.at.at
+	if m == nil {
+		w.Results.EndSubscriptions()
+		return
+	}
+	own := e.drain.backlogs.list(m)
+	if len(own) == 0 {
+		m.lifetime.CompareAndSwap(subscribed, ordinary)
+		if len(e.drain.backlogs.list(m)) > 0 { // It has just subscribed again.
+			m.extendLifetime(subscribed)
+		}
+	}
+	if !e.IsDraining() { // Otherwise this vat's own stop ends them, after their backlog.
+		for _, b := range own {
+			b.End()
+		}
+	}
 }

@@ -25,7 +25,7 @@ func (m *Incoming) endIfLeft() {
 	m.mu.Lock()
 	isLeft := m.isLeft
 	m.mu.Unlock()
-	if isLeft && m.lifetime.Load() == longLived {
+	if lasts := m.lifetime.Load(); isLeft && (lasts == subscribed || lasts == longLived) {
 		m.failEarly(errLeft)
 		m.interrupt(errLeft)
 	}

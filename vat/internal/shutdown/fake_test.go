@@ -179,6 +179,7 @@ func (e fakeEngine) Queued(*mailbox.Mailbox) iter.Seq[engine.Work] {
 func (e fakeEngine) WatchMailbox(*mailbox.Mailbox) { e.v.update(func() { e.v.isWatched = true }) }
 func (e fakeEngine) Sent() []engine.Work           { return e.snapshot(&e.v.sent) }
 func (e fakeEngine) Flush(engine.Work) bool        { return true }
+func (e fakeEngine) EndSubscriptions(engine.Work)  {}
 func (e fakeEngine) PageCalls() []engine.Work      { return nil }
 func (e fakeEngine) IsHandingOver() bool           { return locked(e.v, &e.v.isHandover) }
 

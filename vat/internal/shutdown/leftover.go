@@ -24,6 +24,8 @@ func (r *run) leftover(ctx context.Context, admitted uint64) error {
 	texts = append(texts, now.describeCallbacks())
 	if now.HasBacklog && !now.HasCalls && !now.hasWork {
 		texts = append(texts, "subscriptions between other vats had not delivered their backlog")
+	} else if now.HasSubscribed && !now.HasCalls && !now.hasWork {
+		texts = append(texts, "methods with subscriptions between other vats had not returned")
 	}
 	if holds > 0 {
 		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight%s", holds, r.describePageCalls()))

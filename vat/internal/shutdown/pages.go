@@ -51,11 +51,16 @@ func (q *Sequence) isAnswering(page capability.Page) bool {
 	return hasAnswered && time.Since(at.(time.Time)) < pagePatience
 }
 
-// cancelPageSubscriptions fails the calls of pageSubscriptions. The pages subscribe again at another node.
+// cancelPageSubscriptions fails the calls of pageSubscriptions. The pages subscribe again at another node. A method that hasn't
+// asked to be canceled loses only its subscriptions, unless it is waiting for a stalled page to take the rest of a closed topic.
 func (q *Sequence) cancelPageSubscriptions() {
 	q.loop.Run(func() {
 		for _, w := range q.pageSubscriptions().calls {
-			w.Cancel(errStopping.AfterRun())
+			if w.IsSubscribed() && !w.IsFinite() {
+				q.engine.EndSubscriptions(w)
+			} else {
+				w.Cancel(errStopping.AfterRun())
+			}
 		}
 	})
 }

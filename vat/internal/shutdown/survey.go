@@ -71,7 +71,7 @@ func (r *run) survey() (now survey) {
 		}
 		now.Workload, now.progress, now.lost = r.core.Workload(), d.AdmittedWork.Load(), r.losses.messages
 		now.sessions = r.core.SessionCount()
-		if now.HasBacklog {
+		if now.HasBacklog || now.HasSubscribed {
 			n[stop.Incidental]++
 			isActive = true
 		}
@@ -87,6 +87,9 @@ func (r *run) survey() (now survey) {
 		now.isIdle = !now.hasWork && n.awaited() == 0 && !hasShutdowns && !now.HasCalls && d.Admitted.Load() == admitted
 		isOnlyHostless := len(held.Hostless) > 0 && !isActive && !r.core.HasCallsBesides(held.Hostless)
 		r.peers.isFlushing = !hasWork && !hasShutdowns
+		if now.HasSubscribed && r.peers.isFlushing && !now.HasBacklog { // During a backlog, the callers could subscribe again.
+			r.core.EndPassedSubscriptions()
+		}
 		r.peers.isIdle = now.isIdle || isOnlyHostless
 		now.isSettled = r.exchangeStatus(now.isIdle, now.AwaitsPeers || subscribed.hasAny) // for Work.IsFinite
 	})

@@ -1,5 +1,10 @@
 package topic
 
+import "capnproto.org/go/capnp/v3/exc"
+
+// errPassedThroughStop is meant for the subscriber, whose node has passed the call on.
+var errPassedThroughStop = exc.New(exc.Disconnected, "", "the node is stopping")
+
 // A backlog implements engine.Backlog. Topic.mu guards its fields.
 type backlog[T any] struct {
 	topic      *Topic[T]
@@ -23,4 +28,14 @@ func (b *backlog[T]) Flush() (isDone bool) {
 		inFlight += s.sender.pending()
 	}
 	return s.next-int64(inFlight) >= b.end
+}
+
+func (b *backlog[T]) End() {
+	t, s := b.topic, b.subscriber
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.isClosed && !s.isLeaving {
+		s.drop(errPassedThroughStop)
+		t.removeLocked(s)
+	}
 }

@@ -177,7 +177,7 @@ func (t *Topic[T]) subscribe(ctx context.Context, s *subscriber, keep int, run f
 	}
 
 	engine.Go(ctx) // only now, so that the subscriber gets all that later calls publish
-	ctx, cancel := engine.UntilShutdown(ctx)
+	ctx, cancel := engine.WhileSubscribed(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
 		t.leave(s)
