@@ -39,25 +39,17 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 	if last > 0 && d.pool.Stats().MaxOpenConnections == 1 { // The node could not renew its membership meanwhile.
 		return errors.New("a snapshot needs a connection of its own, and the pool may open only one")
 	}
-	var s server
-	var conn *sql.Conn
-	step := func(f func(context.Context, connection) error) error {
-		used := conn
-		_, err := await(ctx, d, d.timeout, nil, func(ctx context.Context) (_ struct{}, err error) {
-			d.pool.interruptible(ctx, used, func(ctx context.Context) { err = f(ctx, connection{used, d.pool.isLibPQ}) })
-			return struct{}{}, err
-		})
-		return err
-	}
 	hasTables, err := d.hasTables(ctx) // This also gets stale connections out of the pool.
 	if err != nil || !hasTables {
 		return err
 	}
-	if conn, err = d.acquire(ctx); err != nil {
+	conn, err := d.acquireForSnapshot(ctx)
+	if err != nil {
 		return explain(err)
 	}
 	defer func() { go discard(conn) }() // That ends the transaction. It waits for a statement that was given up.
-	err = step(func(ctx context.Context, c connection) (err error) {
+	var s server
+	err = d.step(ctx, conn, func(ctx context.Context, c connection) (err error) {
 		s, err = d.beginSnapshot(ctx, c)
 		return err
 	})
@@ -80,7 +72,7 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 		var p storage.Page
 		next := selection
 		next.After = after
-		err := step(func(ctx context.Context, c connection) (err error) {
+		err := d.step(ctx, conn, func(ctx context.Context, c connection) (err error) {
 			p, err = readFiltered(ctx, c, store, next, ofKinds, check)
 			return err
 		})
@@ -95,11 +87,38 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 	return explain(err)
 }
 
+// step runs f on a snapshot's connection, with the usual timeout.
+func (d *Database) step(ctx context.Context, conn *sql.Conn, f func(context.Context, connection) error) error {
+	_, err := await(ctx, d, d.timeout, nil, func(ctx context.Context) (_ struct{}, err error) {
+		d.pool.interruptible(ctx, conn, func(ctx context.Context) { err = f(ctx, connection{conn, d.pool.isLibPQ}) })
+		return struct{}{}, err
+	})
+	return err
+}
+
+// acquireForSnapshot returns a connection that is outside of any transaction. The caller must discard it.
+func (d *Database) acquireForSnapshot(ctx context.Context) (*sql.Conn, error) {
+	guard := d.guardOperation()
+	defer guard.end()
+	for {
+		conn, err := guard.acquire(ctx)
+		if err != nil {
+			return nil, err
+		}
+		switch err := d.step(ctx, conn, guard.check); err {
+		case nil:
+			return conn, nil
+		case errProgramsTransaction:
+			guard.giveBack(conn)
+		default:
+			go discard(conn) // It waits for a statement that was given up.
+			return nil, err
+		}
+	}
+}
+
 // beginSnapshot begins the transaction of a snapshot, and returns the server on which it runs.
 func (d *Database) beginSnapshot(ctx context.Context, c connection) (s server, err error) {
-	if err := d.leaveTransaction(ctx, c); err != nil {
-		return s, err
-	}
 	err = cmp.Or(c.exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY`), c.exec(ctx, withoutTimeouts),
 		c.queryRow(ctx, `SELECT `+serverColumns).Scan(&s.isReplica, &s.incarnation))
 	return s, err

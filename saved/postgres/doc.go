@@ -67,9 +67,11 @@
 // store, too.
 //
 // The store never reads or writes inside the program's transactions. If it gets a connection on which a BEGIN statement
-// has left one open, it rolls that back and logs a warning. The program's later statements then commit one by one. If a lib/pq
-// pool is limited to one connection, the store waits for the transaction to end or fail instead, and durable objects
-// are unavailable meanwhile. Transactions from BeginTx, or on a sql.Conn that the program still holds, are unaffected.
+// has left one open, it logs a warning, and waits up to 0.7 seconds for the transaction to end or fail, or a quarter of
+// Options.Takeover if that is less. Then it rolls back, and the program's later statements commit one by one. If a lib/pq pool is
+// limited to one connection, the wait is unlimited. In a larger pool, the store's own statements can still make one of the
+// program's run on another connection, so use BeginTx. Its transactions, and those on a sql.Conn that the program still holds,
+// are unaffected.
 //
 // The check needs no round trip with lib/pq or pgx v5, even inside a wrapper that keeps the driver.Conn in a field. With other
 // drivers, it adds one or two round trips to each read and write.

@@ -92,28 +92,36 @@ func retrying[T any](ctx context.Context, d *Database, op operation[T]) (T, erro
 // once runs an operation with a connection of the pool, and closes the connection if it fails. Otherwise the pool would keep the connection, which
 // may never work again: after a failover its server can be a read-only replica, and other users of the pool can leave settings behind.
 func once[T any](ctx context.Context, d *Database, op operation[T]) (value T, isConnected bool, err error) {
-	conn, err := d.acquire(ctx)
-	if err != nil {
-		return value, false, err
-	}
-	var hasFailed bool
-	isInterrupted := d.pool.interruptible(ctx, conn, func(ctx context.Context) {
-		c := connection{conn, d.pool.isLibPQ}
-		if err = d.leaveTransaction(ctx, c); err == nil {
-			value, err = op(ctx, c)
+	guard := d.guardOperation()
+	defer guard.end()
+	for {
+		conn, err := guard.acquire(ctx)
+		if err != nil {
+			return value, false, err
 		}
-		hasFailed = !isAnswer(err) && !isConflict(err)
-		if hasFailed && !isBroken(err) && lastStatus(conn) == statusUnknown {
-			// The driver may hide a pgxpool from discard. That pool closes connections that come back in a transaction.
-			_ = c.exec(ctx, `BEGIN`)
+		var hasFailed bool
+		isInterrupted := d.pool.interruptible(ctx, conn, func(ctx context.Context) {
+			c := connection{conn, d.pool.isLibPQ}
+			if err = guard.check(ctx, c); err == nil {
+				value, err = op(ctx, c)
+			}
+			hasFailed = !isAnswer(err) && !isConflict(err) && err != errProgramsTransaction
+			if hasFailed && !isBroken(err) && lastStatus(conn) == statusUnknown {
+				// The driver may hide a pgxpool from discard. That pool closes connections that come back in a transaction.
+				_ = c.exec(ctx, `BEGIN`)
+			}
+		})
+		switch {
+		case err == errProgramsTransaction && (!isInterrupted || lastStatus(conn) == statusOpen): // That needed no statement.
+			guard.giveBack(conn)
+			continue
+		case isInterrupted || hasFailed:
+			discard(conn)
+		default:
+			d.pool.release(conn)
 		}
-	})
-	if isInterrupted || hasFailed {
-		discard(conn)
-	} else {
-		d.pool.release(conn)
+		return value, true, err
 	}
-	return value, true, err
 }
 
 // isAnswer reports whether an operation has succeeded, or has only found that a row is not as it expected.

@@ -5,12 +5,14 @@ package postgres
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
 	"io"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -48,6 +50,7 @@ func TestOpenTransaction(t *testing.T) {
 	run(t, other, `CREATE TABLE unfinished (n int)`)
 	test := func(t *testing.T, pool *sql.DB) {
 		d := New(pool, Options{Store: t.Name(), Takeover: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+		d.commitWait = commitPause
 		h := hold(t, d, "a")
 		for _, begin := range []string{
 			`BEGIN`,
@@ -93,6 +96,7 @@ func TestOpenTransactionWithSlots(t *testing.T) {
 	pool.SetMaxIdleConns(1)
 	var log bytes.Buffer
 	d := New(pool, Options{Takeover: time.Hour, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	d.commitWait = commitPause
 
 	run(t, pool, `BEGIN`)
 	m, held := takeThree(t, d)
@@ -192,32 +196,112 @@ func TestDriversBehindStatementPooler(t *testing.T) {
 	})
 }
 
-// TestTransactionOnOnlyConnection uses the store between two statements of the program's transaction.
+// TestTransactionOnOnlyConnection uses the store between two statements of the program's transaction. That gets unlimited time.
 func TestTransactionOnOnlyConnection(t *testing.T) {
-	other, address := connect(t)
-	run(t, other, `CREATE TABLE transfers (cents int)`)
+	_, address := connect(t)
 	pool := poolOf(t, withLibPQ(t, address))
 	pool.SetMaxOpenConns(1)
+	transferDuringWrite(t, pool, 0)
+}
+
+// TestTransactionInLargerPool is the same for a lone goroutine, which gets its connection back from any pool.
+func TestTransactionInLargerPool(t *testing.T) {
+	_, address := connect(t)
+	binary := withLibPQ(t, address+" binary_parameters=yes")
+	for name, c := range map[string]driver.Connector{"pq": withLibPQ(t, address), "wrapped pq": trace(binary), "opaque pq": hide(binary)} {
+		t.Run(name, func(t *testing.T) { transferDuringWrite(t, poolOf(t, c), time.Hour) })
+	}
+}
+
+// transferDuringWrite finishes a transaction on the pool once a write of the store is waiting for it. Both must be stored.
+func transferDuringWrite(t *testing.T, pool *sql.DB, commitWait time.Duration) {
+	other, _ := connect(t)
+	run(t, other, `CREATE TABLE IF NOT EXISTS transfers (test text, cents int)`)
 	logged, log := io.Pipe()
-	logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	h := hold(t, New(pool, Options{Store: t.Name(), Takeover: time.Hour, Logger: logger}), "a")
+	d := New(pool, Options{Store: t.Name(), Takeover: time.Hour, Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+	d.commitWait = commitWait
+	h := hold(t, d, "a")
 	defer logged.Close()
 
-	run(t, pool, `BEGIN; INSERT INTO transfers VALUES (-5)`)
+	book := func(cents int) string {
+		return fmt.Sprintf(`INSERT INTO transfers VALUES (%s, %d)`, literal(t.Name()), cents)
+	}
+	run(t, pool, `BEGIN; `+book(-5))
 	written := make(chan error, 1)
 	go func() {
 		defer log.Close()
 		written <- h.Set(t.Context(), saved.Entry{Key: "x", Value: []byte("1")})
 	}()
+	first := make([]byte, 1) // The store stays in its logger, and so away from the pool, until the whole line is read.
+	_, _ = logged.Read(first)
+	run(t, pool, book(5)+`; COMMIT`)
 	if line, _ := bufio.NewReader(logged).ReadString('\n'); !strings.Contains(line, "waiting for a transaction") {
 		t.Errorf("the store has logged %q", line)
 	}
-	run(t, pool, `INSERT INTO transfers VALUES (5); COMMIT`)
 	if err := <-written; err != nil {
 		t.Fatal(err)
 	}
-	wantCount(t, other, 2, `transfers`)
+	wantCount(t, other, 2, `transfers WHERE test = $1`, t.Name())
 	wantCount(t, other, 1, `vatwork_entries WHERE store = $1`, t.Name())
+}
+
+// TestNoSecondConnectionDuringTransaction has operations ask for a connection while the program runs a statement of an awaited
+// transaction. They get none, because the pool would give that to the program's next statement.
+func TestNoSecondConnectionDuringTransaction(t *testing.T) {
+	_, address := connect(t)
+	pool := poolOf(t, withLibPQ(t, address))
+	d := New(pool, Options{Logger: slog.New(slog.DiscardHandler)})
+	d.commitWait = time.Hour
+	run(t, pool, `BEGIN`)
+	first, second := d.guardOperation(), d.guardOperation()
+	conn, err := first.acquire(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	first.giveBack(conn)
+	programs, err := pool.Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer programs.Close()
+	for _, g := range []*transactionGuard{first, second} {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*commitPause)
+		defer cancel()
+		if conn, err := g.acquire(ctx); err == nil {
+			conn.Close()
+			t.Error("an operation has got a second connection")
+		}
+	}
+}
+
+// TestForgottenTransactionAndLease checks that the wait for a transaction ends before a renewal of either lease would fail.
+func TestForgottenTransactionAndLease(t *testing.T) {
+	for _, takeover := range []time.Duration{0, 400 * time.Millisecond, 2 * time.Second, time.Hour} {
+		d := New(openPool(t, ""), Options{Takeover: takeover})
+		if leftOfSlots, timeout := d.slotTakeover*7/10, d.takeover*35/100; d.commitWait >= min(leftOfSlots, timeout, time.Second) {
+			t.Errorf("with Takeover %v, the store waits for %v", takeover, d.commitWait)
+		}
+	}
+}
+
+// TestWritesAfterForgottenTransaction has several operations wait for a transaction that never ends.
+func TestWritesAfterForgottenTransaction(t *testing.T) {
+	other, address := connect(t)
+	run(t, other, `CREATE TABLE forgotten (n int)`)
+	pool := poolOf(t, withLibPQ(t, address))
+	h := hold(t, New(pool, Options{Store: t.Name(), Takeover: time.Hour, Logger: slog.New(slog.DiscardHandler)}), "a")
+	run(t, pool, `BEGIN; INSERT INTO forgotten VALUES (1)`)
+	var writes sync.WaitGroup
+	for i := range 8 {
+		writes.Go(func() {
+			if err := h.Set(t.Context(), saved.Entry{Key: fmt.Sprint(i), Value: []byte("1")}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	writes.Wait()
+	wantCount(t, other, 8, `vatwork_entries WHERE store = $1`, t.Name())
+	wantCount(t, other, 0, `forgotten`)
 }
 
 // TestFailedScriptOnOnlyConnection leaves a failed transaction behind, because the script doesn't get to its COMMIT.
