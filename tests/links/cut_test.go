@@ -166,3 +166,27 @@ func TestBurstToQuietHost(t *testing.T) {
 		}
 	})
 }
+
+// TestLateReturnIsNoAnswer cuts the way to the host while it runs a call. That call's Return still arrives, before the host counts
+// as silent or after, and says nothing about the way there.
+func TestLateReturnIsNoAnswer(t *testing.T) {
+	for _, millis := range []uint32{5000, 13_000} {
+		t.Run(fmt.Sprint(millis), func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *world) {
+				alice, carol := w.start("alice", member), w.start("carol", member)
+				direct, returned := alice.pick(carol), make(chan error, 1)
+				go func() { returned <- direct.Run(w.ctx, 0, millis, nil) }()
+				time.Sleep(100 * time.Millisecond)
+				w.PartitionOneWay("alice", "carol")
+				time.Sleep(3 * time.Second)
+				uses[1].check(alice, carol, firstWait)
+				must(0, <-returned)
+				uses[1].check(alice, carol, laterWait)
+				w.checkJournal()
+				if all := alice.warningsAbout(carol); len(all) != 1 {
+					t.Errorf("want one warning: %q", all)
+				}
+			})
+		})
+	}
+}
