@@ -23,9 +23,19 @@ func (c *Call) Unsubscribes(earlier *Call) bool {
 	case c.From == nil:
 		return c.Route != 0
 	case earlier.From != c.From:
-		return false
+		return c.Route != 0 && earlier.mayBeProxiedFor(c)
 	case c.Caller == nil || c.Caller.Originator == nil:
 		return true
 	}
 	return earlier.Caller != nil && earlier.Caller.Originator != nil && earlier.Caller.Originator.ID == c.Caller.Originator.ID
+}
+
+// mayBeProxiedFor reports whether c may have taken the vine of a reference that has gone direct since, and now carries the call
+// direct. A client doesn't learn who has made a proxied call, so there only the random route tells callers apart, as on the vine itself.
+func (c *Call) mayBeProxiedFor(direct *Call) bool {
+	if c.Caller == nil || c.Caller.Originator == nil || direct.Caller != nil && direct.Caller.Originator != nil {
+		return false
+	}
+	id := c.Caller.Originator.ID
+	return id == "" || id == direct.From.peer
 }
