@@ -52,7 +52,29 @@ func (v *Core) ReceivedWork() ReceivedWork {
 			}
 		})
 	}
+	for _, caller := range v.sessions {
+		if caller.announced > 0 {
+			caller.answers.each(func(_ uint32, a *answer) { c.countOrphan(a) })
+		}
+	}
 	return c.counts
+}
+
+// countOrphan counts a for its caller if it is a forwarded call that has outlived the session to which it is charged.
+func (c *workCounter) countOrphan(a *answer) {
+	r := a.chargedResponse()
+	if a.kind != answersForwarded || r == nil || r.charge == nil || r.charge.isWatch || c.isSeen[r] || !r.charge.session.hasEnded() {
+		return
+	}
+	if !a.isWork(c.callbacks[a.s]) {
+		return
+	}
+	n := c.counts[a.s]
+	n.all++
+	if r.charge.isIncidental {
+		n.incidental++
+	}
+	c.counts[a.s], c.isSeen[r] = n, true
 }
 
 // chargedResponse returns the response that has the charge for the call of a. It may be nil.
