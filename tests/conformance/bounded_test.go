@@ -51,7 +51,7 @@ func (w *world) checkBounded() {
 	}
 
 	time.Sleep(w.until(flood.eventAt - 500*time.Millisecond))
-	w.probeNeighbor(400 * time.Millisecond)
+	w.probeNeighbor(400*time.Millisecond + w.cut.delay())
 	w.checkBacklog(limit)
 
 	w.happen()
@@ -76,6 +76,7 @@ func (w *world) checkBounded() {
 		return
 	}
 	w.drain()
+	w.endCut()
 	w.checkFlood()
 }
 
@@ -96,6 +97,10 @@ func (w *world) subscribeToTarget() {
 // checkBacklog checks how much work the senders have been able to queue.
 func (w *world) checkBacklog(limit int) {
 	if w.cell.has(subscriber|replies|panics) || w.cell.has(object, fresh|awaited) {
+		return
+	}
+	// Each reference has a mailbox's limit to itself while its handoff waits, or if a node proxies it separately.
+	if w.cut.isEarly() || w.home == dialingClient && (w.cell.has(narrowed) || w.cell.has(handedOff, fresh)) {
 		return
 	}
 	all := w.items(0, probeItem)
@@ -155,7 +160,7 @@ func (w *world) checkFlood() {
 		isRefused := exc.TypeOf(r.err) == exc.Overloaded
 		switch {
 		case isRefused && w.cell.has(awaited): // A full mailbox refuses calls.
-		case w.cell.has(partition): // To a sender, it looks like a receiver that is stuck for good.
+		case w.cell.has(partition) || w.cut.time == amidCalls: // To a sender, it looks like a receiver that is stuck for good.
 		case isRefused || errors.Is(r.err, vat.Deadlock):
 			w.violated("%v was refused instead of waiting", r)
 		case isExcused || w.cell.has(panics) && r.item == panicItem:

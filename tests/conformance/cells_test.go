@@ -99,11 +99,13 @@ func parsePattern(text string) (pattern set, _ error) {
 	return pattern, nil
 }
 
-// exclusion returns the reason why no cell has all these values, or "".
-func exclusion(values set) string {
-	for _, r := range rules {
-		if values.has(r.sets...) {
-			return r.reason
+// exclusion returns the reason why no cell has all these values, or "". The further rules apply beside the general ones.
+func exclusion(values set, further ...rule) string {
+	for _, all := range [][]rule{further, rules} {
+		for _, r := range all {
+			if values.has(r.sets...) {
+				return r.reason
+			}
 		}
 	}
 	return ""
@@ -123,9 +125,9 @@ func subsets(values set, n int, base set, f func(set)) {
 
 // cover returns cells that have each possible combination of n values, for each guarantee. It is deterministic, and the
 // cells for n include those for n-1.
-func cover(n int) (cells []set) {
+func cover(n int, further ...rule) (cells []set) {
 	for g := range guarantee.all.values() {
-		c := covering{guarantee: g, rand: rand.New(rand.NewPCG(uint64(g), 0))}
+		c := covering{guarantee: g, further: further, rand: rand.New(rand.NewPCG(uint64(g), 0))}
 		for strength := 2; strength <= n; strength++ {
 			c.extend(strength)
 		}
@@ -158,9 +160,18 @@ func thin(cells []set) (chosen []set) {
 	}
 }
 
+// share returns every nth cell, beginning with cell i.
+func share(cells []set, i, n int) (chosen []set) {
+	for ; i < len(cells); i += n {
+		chosen = append(chosen, cells[i])
+	}
+	return chosen
+}
+
 // A covering is a covering array under construction.
 type covering struct {
 	guarantee set
+	further   []rule
 	rand      *rand.Rand
 	cells     []set
 	strength  int
@@ -193,7 +204,7 @@ func (c *covering) mark(cell set) {
 
 // complete returns a cell with the given values that covers many new combinations, or 0 if the rules allow none.
 func (c *covering) complete(values set) set {
-	if exclusion(values) != "" {
+	if exclusion(values, c.further...) != "" {
 		return 0
 	}
 	var next []set // the allowed values of the dimension that has the fewest
@@ -201,7 +212,7 @@ func (c *covering) complete(values set) set {
 		if values.has(d.all) {
 			continue
 		}
-		allowed := slices.DeleteFunc(slices.Collect(d.all.values()), func(v set) bool { return exclusion(values|v) != "" })
+		allowed := slices.DeleteFunc(slices.Collect(d.all.values()), func(v set) bool { return exclusion(values|v, c.further...) != "" })
 		if len(allowed) == 0 {
 			return 0
 		}

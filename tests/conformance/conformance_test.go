@@ -102,6 +102,30 @@ func TestStopServesEachSender(t *testing.T) {
 	}
 }
 
+// simulateAll runs each cell as a subtest.
+func simulateAll(t *testing.T, cells []set, option func(*world)) {
+	inParallel(cells, func(cell set) {
+		t.Run(strings.ReplaceAll(cell.String(), " ", ","), func(t *testing.T) { simulate(t, cell, false, option) })
+	})
+}
+
+// variantCells returns the cells for a variant of the suite, which has further rules. They cover each pair of values for each
+// guarantee. Unless a flag selects among them, reduce does.
+func variantCells(t *testing.T, further []rule, reduce func([]set) []set) []set {
+	pattern, err := parsePattern(*cellsFlag)
+	if err != nil {
+		t.Fatal("-cells: ", err)
+	}
+	if pattern.size() == len(dimensions) || *everyFlag {
+		return slices.DeleteFunc(product(pattern), func(cell set) bool { return exclusion(cell, further...) != "" })
+	}
+	cells := cover(2, further...)
+	if !*pairsFlag && *cellsFlag == "" {
+		return reduce(cells)
+	}
+	return slices.DeleteFunc(cells, func(cell set) bool { return !pattern.matches(cell) })
+}
+
 // inParallel calls run for each cell. With t.Parallel, the timelines of all cells would stay in memory until the end, and
 // slow down the garbage collections that each simulation forces.
 func inParallel(cells []set, run func(set)) {

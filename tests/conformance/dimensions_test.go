@@ -142,3 +142,27 @@ var rules = []rule{
 	exclude("the sender must outlive the event", direct, local, hostStops|crash),
 	exclude("each new handoff needs the introducer", direct, handedOff, fresh),
 }
+
+// Further rules for the variants of the suite. They belong in this file: an earlier one would change the order of the values.
+var (
+	workerRules = []rule{ // see worker_test.go
+		exclude("clients have no durable objects", durable),
+		exclude("only calls from other vats go through the worker's node", local),
+		exclude("a partition breaks the references that the worker has registered", partition, byName),
+		exclude("an idle worker can exit before it learns that the sender stops, too (docs/exceptions.md)", kept, replies|shutdown, allStop),
+		exclude("a known fault: a closing client refuses the callbacks of earlier calls that a node has passed on",
+			kept, client, replies, awaited, senderStops),
+		exclude("a known fault: a closing worker can refuse a vat.Narrow that its own callback makes", kept, narrowed, replies, hostStops),
+	}
+	cutRules = []rule{ // see cut_test.go
+		exclude("the cut is the event", event.except(calm)),
+		exclude("a local sender has no link", local),
+	}
+	earlyCutRules = []rule{
+		exclude("a subscription that began during the cut keeps its route", direct, subscriber),
+	}
+	routeRules = []rule{ // for calls that have to go through a third vat to a node
+		exclude("a store proves its key only over a direct connection", savedURI),
+		exclude("a member looks up a name or a key at its host", remote, referenceKind.except(handedOff|narrowed)),
+	}
+)

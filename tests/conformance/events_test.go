@@ -40,6 +40,8 @@ type stop struct {
 func (w *world) happen() {
 	time.Sleep(w.until(w.load.eventAt))
 	switch w.cell & event.all {
+	case calm:
+		w.sufferCut()
 	case renamed, join:
 		w.move()
 	case failback:
@@ -47,25 +49,35 @@ func (w *world) happen() {
 		w.must(w.publishReceivers(w.ctx, spare.node, spare.receivers, vatwork.InGroup()))
 	case hostStops:
 		w.stop("host")
-		if !w.hasWorker {
-			w.sim.Restart("host")
-		}
+		w.restartHost()
 	case senderStops:
 		w.stop("sender")
 	case introducerStops:
 		w.stop("introducer")
 	case allStop:
-		w.stop(w.members()...)
-	case crash:
-		if w.hasWorker {
-			w.must(w.worker.Vat().Close())
-			return
+		names := w.members()
+		if w.hasWorker() {
+			names = append(names, gateway)
 		}
-		w.sim.Kill(w.sim.Node("host"))
+		w.stop(names...)
+	case crash:
+		if w.hasWorker() {
+			w.must(w.run("host").worker.Vat().Close())
+		} else {
+			w.sim.Kill(w.sim.Node("host"))
+		}
 		time.Sleep(time.Second)
-		w.sim.Restart("host")
+		w.restartHost()
 	case partition:
 		w.partition()
+	}
+}
+
+func (w *world) restartHost() {
+	if w.hasWorker() {
+		w.restartWorker()
+	} else {
+		w.sim.Restart("host")
 	}
 }
 
@@ -88,9 +100,12 @@ func (w *world) stop(names ...string) {
 	var stops sync.WaitGroup
 	for _, name := range names {
 		member, r := w.from.(io.Closer), w.run(name)
-		if name == "host" && w.hasWorker {
-			member = w.worker
-		} else if name != "sender" {
+		switch {
+		case name == "host" && w.hasWorker():
+			member = r.worker
+		case name == gateway:
+			member = w.sim.Node("host")
+		case name != "sender":
 			member = w.sim.Node(name)
 		}
 		stops.Go(func() {
@@ -121,7 +136,7 @@ func (w *world) move() {
 // partition cuts the host off. The spare publishes its names meanwhile, and loses them again when the two meet.
 func (w *world) partition() {
 	spare := w.run("spare")
-	w.sim.Partition("host")
+	w.sim.Partition(w.hostName())
 	time.Sleep(partitionFor - 2*time.Second)
 	if w.cell.has(find) {
 		w.must(w.publishReceivers(w.ctx, spare.node, spare.receivers))
@@ -158,7 +173,9 @@ func (w *world) isSenderStopped() bool {
 }
 
 // isFaulty reports whether the event can lose calls in flight.
-func (w *world) isFaulty() bool { return w.cell.has(crash | partition | noGrace) }
+func (w *world) isFaulty() bool {
+	return w.cell.has(crash|partition|noGrace) || w.cut.time == amidCalls
+}
 
 // mayRefuse reports whether items that are sent during or after the event may fail.
 func (w *world) mayRefuse() bool {
@@ -167,6 +184,8 @@ func (w *world) mayRefuse() bool {
 		return true
 	case w.isSenderStopped():
 		return w.cell.has(goroutine)
+	case w.cell.has(hostStops) && w.hasWorker(): // Its names stay with its node.
+		return true
 	case w.cell.has(hostStops) || w.cell.has(move, inDatabase):
 		return !w.cell.has(reconnecting)
 	}

@@ -39,7 +39,9 @@ func (w *world) checkNothingLost() {
 			s.sendAll(ctx, burst+trailing, lateItems, pace)
 		}
 		// New calls must not prolong a stop. The window keeps the accepted ones within the grace period.
-		for item := uint32(burst + trailing); item < 100 && w.cell.has(awaited, hostStops, remote|client); item++ {
+		// But a worker serves the references that its node still hands off.
+		keepsCalling := w.cell.has(awaited, hostStops, remote|client) && !(w.hasWorker() && w.cell.has(replies|fresh))
+		for item := uint32(burst + trailing); item < 100 && keepsCalling; item++ {
 			if s.send(ctx, item); w.await(happened, pace) {
 				break
 			}
@@ -52,6 +54,7 @@ func (w *world) checkNothingLost() {
 		return
 	}
 	w.drain()
+	w.endCut()
 	w.checkStops()
 	w.checkAccepted()
 	checkFarewell()

@@ -40,7 +40,7 @@ func (w *world) newSender(name string) *sender {
 // spawn starts the sender's actor or durable object.
 func (s *sender) spawn(ctx context.Context) (err error) {
 	front := "host"
-	if s.cell.has(handedOff) {
+	if s.hasIntroducer() {
 		front = "introducer"
 	}
 	if s.front, err = vatwork.Lookup[api.Front](ctx, s.from, front); err != nil {
@@ -60,7 +60,10 @@ func (s *sender) spawn(ctx context.Context) (err error) {
 }
 
 // repliesByName reports whether receivers look the sender up. Otherwise each item carries a reference to it.
-func (w *world) repliesByName() bool { return w.cell.has(replies, reconnecting, local|remote) }
+func (w *world) repliesByName() bool {
+	mayLookUp := !w.hasWorker() || !w.cell.has(durableSender) // Only members may call saved.At.
+	return mayLookUp && w.cell.has(replies, reconnecting, local|remote)
+}
 
 func (s *sender) lookUp(at vatwork.Finder) api.Sender {
 	if s.cell.has(durableSender) {

@@ -1,9 +1,7 @@
 package conformance
 
 import (
-	"math/rand/v2"
-	"slices"
-	"strings"
+	"fmt"
 	"testing"
 
 	"github.com/vatwork/vatwork"
@@ -12,52 +10,76 @@ import (
 	"github.com/vatwork/vatwork/vat/names"
 )
 
-// TestListeningClientAsHost runs the workloads with their receivers in a client that listens. The node "host" only hands
-// them out, and the host's stop or crash hits the client.
-func TestListeningClientAsHost(t *testing.T) {
+// A home is the kind of vat that has the receivers. If it is a client, the nodes "host" and "spare" each have such a worker, and
+// only hand its receivers out. The host's stop, crash or partition then hits its worker.
+type home string
+
+const (
+	ownNode         home = "node"
+	listeningClient home = "listening"
+	dialingClient   home = "dialing" // It has no address, so its node passes calls on, or proxies them.
+)
+
+// gateway stands for the node "host" among the members that stop, where "host" is its worker.
+const gateway = "gateway"
+
+// TestClientAsHost runs the workloads with their receivers in a client.
+func TestClientAsHost(t *testing.T) {
 	longtests.Slow(t)
-	cells := workerCells()
-	cells = append(thin(cells), cells[:longtests.Pick(0, 300)]...)
-	inParallel(cells, func(cell set) {
-		t.Run(strings.ReplaceAll(cell.String(), " ", ","), func(t *testing.T) {
-			simulate(t, cell, false, func(w *world) { w.hasWorker = true })
+	for i, home := range []home{listeningClient, dialingClient} {
+		t.Run(string(home), func(t *testing.T) {
+			cells := variantCells(t, workerRules, func(all []set) []set { return longtests.Pick(share(thin(all), i, 6), all) })
+			simulateAll(t, cells, func(w *world) { w.home = home })
 		})
+	}
+}
+
+func (w *world) hasWorker() bool { return w.home != ownNode }
+
+// hostName returns the simulation's name for the vat that has the host's receivers.
+func (w *world) hostName() string {
+	if w.hasWorker() {
+		return "host-worker"
+	}
+	return "host"
+}
+
+// through makes a client use only the given node.
+func through(node *vatwork.Node) func(*vatwork.ClientConfig) {
+	return func(c *vatwork.ClientConfig) {
+		c.Nodes = []string{fmt.Sprint(node.Vat().ID(), "@", node.Vat().Addrs()[0])}
+	}
+}
+
+func (w *world) dialWorker(node *vatwork.Node) *vatwork.Client {
+	return w.sim.Dial(node.Name()+"-worker", w.configureClient, through(node), func(c *vatwork.ClientConfig) {
+		if w.home == listeningClient {
+			c.Listen = "127.0.0.1:0"
+		}
 	})
 }
 
-// workerCells returns a fixed sample of the cells that apply. A client has no durable objects and no spare, and its
-// objects don't come back after its end.
-func workerCells() (cells []set) {
-	const sampleSize = 2000
-	impossible := durable | private | balanced | local | move | failback | partition | allStop
-	random := rand.New(rand.NewPCG(1, 0))
-	for len(cells) < sampleSize {
-		var cell set
-		for _, d := range dimensions {
-			values := slices.Collect(d.except(impossible).values())
-			cell |= values[random.IntN(len(values))]
-		}
-		if exclusion(cell) == "" && !cell.has(find, hostStops|crash) {
-			cells = append(cells, cell)
-		}
-	}
-	return cells
+// restartWorker starts the host's worker again, with new receivers under the former names.
+func (w *world) restartWorker() {
+	former := w.run("host")
+	r := &run{ctx: former.ctx, node: former.node, receivers: map[string]api.Receiver{}}
+	w.locked(func() { w.runs["host"] = r })
+	w.must(w.offer(r))
 }
 
 // register passes one of the worker's receivers to the node of r, and returns that node's reference.
 func (w *world) register(r *run, name string) (api.Receiver, error) {
-	directory := w.worker.Directory()
+	directory, entry := r.worker.Directory(), r.node.Name()+"-worker-"+name
 	defer directory.Release()
-	if err := names.Publish(r.ctx, directory, "worker-"+name, r.receivers[name]); err != nil {
+	if err := names.Publish(r.ctx, directory, entry, r.receivers[name]); err != nil {
 		return api.Receiver{}, err
 	}
-	return vatwork.Lookup[api.Receiver](r.ctx, r.node, "worker-"+name)
+	return vatwork.Lookup[api.Receiver](r.ctx, r.node, entry)
 }
 
-// connectToWorker opens the senders' session with the worker. While a handoff still dials its host, each reference accepts a
-// default mailbox's worth of messages, whether that host is a node or a client. That is more than acceptLimit allows.
-func (w *world) connectToWorker() {
-	x := w.senders[0].front.Get(w.ctx, neighbor)
-	defer x.Release()
-	w.must(x.Resolve(w.ctx))
+// connectToHost opens the senders' session with the vat of the receivers. While a handoff still dials its host, each reference accepts
+// a default mailbox's worth of messages, whether that host is a node or a client. That is more than acceptLimit allows.
+func (w *world) connectToHost() {
+	w.direct = w.senders[0].front.Get(w.ctx, neighbor)
+	w.must(w.direct.Resolve(w.ctx))
 }

@@ -103,6 +103,7 @@ func (w *world) checkAtMostOnce() {
 	w.happen()
 	w.finish(light.stuckFor, done)
 	w.drain()
+	w.endCut()
 	time.Sleep(time.Second) // for duplicates
 	for _, r := range w.items(0, probeItem) {
 		switch {
@@ -148,6 +149,7 @@ func (w *world) checkInOrder() {
 	w.happen()
 	w.finish(light.stuckFor, done)
 	w.drain()
+	w.endCut()
 	latest := map[string]record{}
 	for _, r := range w.items(0, probeItem) {
 		if len(r.begins) == 0 {
@@ -188,11 +190,12 @@ func (w *world) checkDirect() {
 		return
 	}
 	w.drain()
+	w.endCut()
 	time.Sleep(3 * time.Second) // for names and shards to settle
 	if w.cell.has(handedOff) && !w.cell.has(introducerStops) {
 		w.sim.Kill(w.sim.Node("introducer"))
 	}
-	if w.hasWorker && w.cell.has(held) && !w.cell.has(find) {
+	if w.home == listeningClient && w.cell.has(held) && !w.cell.has(byName) {
 		w.sim.Kill(w.sim.Node("host"))
 	}
 	const probes = 4

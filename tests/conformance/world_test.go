@@ -26,6 +26,7 @@ import (
 //
 //	host         has the receivers, and a local sender
 //	spare        takes over names and shards
+//	host-worker  has the host's receivers in its place, and spare-worker the spare's: see worker_test.go
 //	introducer   hands off references to the receivers
 //	sender       is the node or client of any other sender
 type world struct {
@@ -38,12 +39,13 @@ type world struct {
 	began atomic.Int64 // when the workload began, in Unix nanoseconds; 0 during the setup
 
 	// Set before the workload begins:
-	hasWorker bool // see TestListeningClientAsHost
-	worker    *vatwork.Client
-	from      vatwork.Finder // where the senders are
-	senders   [2]*sender
-	private   vat.Private[*receiver]
-	uris      map[string]string
+	home    home // of the receivers
+	cut     cut
+	from    vatwork.Finder // where the senders are
+	senders [2]*sender
+	private vat.Private[*receiver]
+	direct  api.Receiver // the senders' reference to the neighbor: see connectToHost
+	uris    map[string]string
 
 	// The ledger's mutex guards these:
 	keys         map[string]string // of durable objects, by name
@@ -59,6 +61,7 @@ type world struct {
 type run struct {
 	ctx             context.Context // canceled when the run has ended
 	node            *vatwork.Node
+	worker          *vatwork.Client // nil if the node has the receivers itself
 	receivers       map[string]api.Receiver
 	service         *saved.Service
 	isBystanderDown bool
@@ -67,7 +70,7 @@ type run struct {
 func newWorld(ctx context.Context, t *testing.T, sim *nodetest.Simulation, cell set) *world {
 	w := &world{
 		ledger: &ledger{records: map[uint32]*record{}, counts: map[string]int{}},
-		t:      t, sim: sim, ctx: ctx, cell: cell,
+		t:      t, sim: sim, ctx: ctx, cell: cell, home: ownNode,
 		uris: map[string]string{}, keys: map[string]string{}, runs: map[string]*run{}, publishers: map[uint32]string{},
 	}
 	for i, name := range senderNames {
@@ -145,9 +148,14 @@ func (w *world) hasSpare() bool {
 	return w.cell.has(balanced|move|failback|partition) || w.cell.has(inDatabase, hostStops|crash)
 }
 
+func (w *world) hasIntroducer() bool {
+	return w.cell.has(handedOff) || w.cut.isPlanned() && !w.hasWorker()
+}
+
 // start starts the cell's members, and begins the workload's clock.
 func (w *world) start(l load) {
 	w.load = l
+	w.load.replyTimeout += w.cut.delay()
 	w.sim.Deploy("host", w.serve, w.configure)
 	if w.hasSpare() {
 		w.sim.Deploy("spare", w.serve, w.configure)
@@ -162,12 +170,12 @@ func (w *world) start(l load) {
 	if w.cell.has(inDatabase) {
 		time.Sleep(2 * time.Second) // for the host to claim its shards
 	}
-	if w.cell.has(handedOff) {
+	if w.hasIntroducer() {
 		w.startIntroducer()
 	}
 	w.startSenders()
-	if w.hasWorker && w.cell.has(bounded) {
-		w.connectToWorker()
+	if w.cut.time == amidCalls || w.hasWorker() && w.cell.has(bounded) && !w.cut.isEarly() {
+		w.connectToHost()
 	}
 	w.began.Store(time.Now().UnixNano())
 	if w.cell.has(held) {
@@ -182,7 +190,7 @@ func (w *world) start(l load) {
 func (w *world) startSenders() {
 	lifetime := w.ctx
 	if w.cell.has(client) {
-		w.from = w.sim.Dial("sender", w.configureClient)
+		w.from = w.sim.Dial("sender", w.configureClient, w.chooseGateway)
 	} else {
 		node := w.sim.Node("host")
 		if w.cell.has(remote) {
@@ -203,8 +211,12 @@ func (w *world) startSenders() {
 	for _, s := range w.senders {
 		w.must(s.spawn(w.ctx))
 	}
+	if w.cut.isEarly() {
+		w.cutEarly()
+	}
 	if w.cell.has(subscriber) {
 		w.must(w.senders[0].subscribe(lifetime))
+		time.Sleep(w.cut.delay())
 	}
 	time.Sleep(200 * time.Millisecond) // for names to spread, and for the subscription
 }
@@ -241,6 +253,9 @@ func (w *world) serveKinds(r *run) (err error) {
 		kinds = append(kinds, w.senderKind())
 	}
 	options := saved.ServeOptions{Admission: w.admission()}
+	if w.cut.isPlanned() { // A child ends with its idle parent.
+		options.Idle = time.Hour
+	}
 	if w.cell.has(inDatabase) {
 		options.Shared = w.sim.Database(r.node)
 	} else if len(kinds) == 0 || r.node.Name() != "host" {
@@ -288,13 +303,13 @@ func (w *world) placeObjects() {
 func (w *world) offer(r *run) (err error) {
 	ctx := r.ctx
 	var home vatwork.Finder = r.node
-	if w.hasWorker {
-		w.worker = w.sim.Dial("worker", w.configureClient, func(c *vatwork.ClientConfig) { c.Listen = "127.0.0.1:0" })
-		home = w.worker
+	if w.hasWorker() {
+		r.worker = w.dialWorker(r.node)
+		home = r.worker
 	}
 	for _, name := range []string{target, neighbor} {
 		r.receivers[name], err = w.spawnReceiver(ctx, home, r.node.Name(), name)
-		if err == nil && w.hasWorker {
+		if err == nil && w.hasWorker() {
 			r.receivers[name], err = w.register(r, name)
 		}
 		if err != nil {
