@@ -46,10 +46,15 @@ type campaign struct {
 func TestSim(t *testing.T) {
 	longtests.QuickSeeds(t, 1) // ./check campaign runs more.
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-		r := rand.New(rand.NewPCG(sim.Rand().Uint64(), 0))
+		seed := sim.Rand().Uint64()
+		r := rand.New(rand.NewPCG(seed, 0))
 		c := &campaign{ledger: newLedger(t, r.IntN(4) == 0), sim: sim, deployed: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], over: make(chan struct{}),
 			restarting: map[string]int{}}
 		length := time.Duration(5+r.IntN(45)) * time.Second
+		isCut := !c.isGraceful && seed%5 == 0
+		if isCut {
+			length = cutLength
+		}
 		c.pace = length / 100 // Short runs are busy, and long ones leave time for timeouts.
 		front := sim.Start("front", randomSettings(r).ofNode)
 		c.front = &host{ledger: c.ledger, node: front, run: "front"}
@@ -63,9 +68,13 @@ func TestSim(t *testing.T) {
 		guest := c.startGuest(front)
 		go c.followFeed(front)
 
-		if c.isGraceful {
+		switch {
+		case c.isGraceful:
 			c.restartNodes(r, length)
-		} else {
+		case isCut:
+			time.Sleep(length / 10)
+			c.cutLink(r)
+		default:
 			time.Sleep(length / 10)
 			c.pileUp(r)
 			sim.Chaos(length)
