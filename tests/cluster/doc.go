@@ -32,6 +32,8 @@
 //
 // TestHostsWorkers streams logs from listening clients, with and without a NAT, through a rolling restart. It needs nft, too.
 //
+// TestHostsCutLink drops the packets between two nodes, in both directions and in one, and hands references off meanwhile. It needs nft.
+//
 // TestHostsRestart restarts processes gracefully under load, one at a time and all at once. It uses loopback.
 //
 // TestHostsUpdate builds a node of the last release, and replaces it by one of today while its objects are called.
