@@ -14,7 +14,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// These tests compare texts that are read and written in place with those of go-capnp.
+// These tests compare texts and data that are read and written in place with those of go-capnp.
 
 // A chapter has texts in each position that a Reader or Writer knows the place of.
 type chapter struct {
@@ -23,9 +23,10 @@ type chapter struct {
 	Lines    []string
 	Preface  *chapter
 	Sections []chapter
+	Picture  []byte
 }
 
-func (*chapter) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 4} }
+func (*chapter) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 5} }
 
 func (x *chapter) ReadCapnp(r Reader) {
 	if !r.t.Spend(r.s.Message(), 10_000) { // ends cycles of pointers quickly
@@ -36,7 +37,7 @@ func (x *chapter) ReadCapnp(r Reader) {
 		x.Preface = new(chapter)
 		x.Preface.ReadCapnp(r.Struct(2))
 	}
-	x.Sections = Structs[chapter](r, 3)
+	x.Sections, x.Picture = Structs[chapter](r, 3), r.Data(4)
 }
 
 func (x *chapter) WriteCapnp(w Writer) {
@@ -47,11 +48,12 @@ func (x *chapter) WriteCapnp(w Writer) {
 	w.SetText(0, x.Title)
 	w.SetTexts(1, x.Lines)
 	SetStructs(w, 3, x.Sections)
+	w.SetData(4, x.Picture)
 }
 
 var book = chapter{
-	Number: 1, Title: "7 bytes", Lines: []string{"8 bytes.", "", "a\x00b"},
-	Preface:  &chapter{Title: "preface", Lines: []string{}},
+	Number: 1, Title: "7 bytes", Lines: []string{"8 bytes.", "", "a\x00b"}, Picture: []byte{1, 2, 3},
+	Preface:  &chapter{Title: "preface", Lines: []string{}, Picture: []byte{}},
 	Sections: []chapter{{Title: "one", Lines: []string{"x"}}, {}, {Number: 3, Title: "three", Sections: []chapter{{Title: "deep"}}}},
 }
 
@@ -74,7 +76,7 @@ func TestTextsAreWrittenLikeGoCapnp(t *testing.T) {
 	all := []chapter{book, {Preface: &chapter{}, Sections: []chapter{{Preface: &chapter{Title: "in a spare struct"}}}}}
 	for _, n := range []int{1, 7, 8, 9, 967, 968, 975, 976, 5000} { // around a word, and around the size at which the segment moves
 		text := strings.Repeat("x", n)
-		all = append(all, chapter{Title: text, Lines: []string{text, text}, Sections: []chapter{{Title: text}, {Title: text}}})
+		all = append(all, chapter{Title: text, Lines: []string{text, text}, Sections: []chapter{{Title: text}, {Picture: []byte(text)}}})
 	}
 	for i, x := range all {
 		want, err := Marshal(&x)

@@ -90,6 +90,9 @@ func (w Writer) SetNewText(i uint16, v string) {
 
 // SetData writes data, or null for nil.
 func (w Writer) SetData(i uint16, v []byte) {
+	if i < w.s.Size().PointerCount && w.at.SetData(w.s.Segment(), int(i), v) {
+		return
+	}
 	if w.s.IsValid() && v != nil {
 		w.t.Fail(wire.SetData(w.s, i, v))
 	}

@@ -2,7 +2,7 @@ package wire
 
 import "capnproto.org/go/capnp/v3"
 
-// This file reads and writes texts in place. go-capnp builds and copies several pointer values for each, which takes as
+// This file reads and writes texts and data in place. go-capnp builds and copies several pointer values for each, which takes as
 // many instructions as the rest of a local message. Only the common encoding is handled here. For anything else, including
 // every malformed pointer, the functions report false, and the caller uses go-capnp.
 
@@ -67,6 +67,18 @@ func (p Place) Follow(seg *capnp.Segment, i int) (first, step Place) {
 // Text returns the text that pointer i leads to, without its terminating zero. i must be less than the number of pointers
 // at p. Text doesn't count toward the message's traversal limit.
 func (p Place) Text(seg *capnp.Segment, i int) (_ []byte, ok bool) {
+	b, ok := p.Data(seg, i)
+	if b == nil {
+		return nil, ok
+	}
+	if len(b) == 0 || b[len(b)-1] != 0 {
+		return nil, false
+	}
+	return b[:len(b)-1], true
+}
+
+// Data is like Text, for all bytes of the list. They are nil for a null pointer.
+func (p Place) Data(seg *capnp.Segment, i int) (_ []byte, ok bool) {
 	at := p.slot(seg, i)
 	if at == 0 {
 		return nil, false
@@ -77,30 +89,46 @@ func (p Place) Text(seg *capnp.Segment, i int) (_ []byte, ok bool) {
 		return nil, true
 	}
 	from := int64(at) + word + int64(list.offset())*word
-	zero := from + int64(list.length()) - 1
-	if list.kind() != listPointer || list.code() != byteList || from < 0 || zero < from || zero >= int64(len(data)) || data[zero] != 0 {
+	to := from + int64(list.length())
+	if list.kind() != listPointer || list.code() != byteList || from < 0 || to > int64(len(data)) {
 		return nil, false
 	}
-	return data[from:zero], true
+	return data[from:to:to], true
 }
 
 // SetText appends a text to content that was made here, and sets pointer i to it. i must be less than the number of
 // pointers at p.
 func (p Place) SetText(seg *capnp.Segment, i int, text string) (ok bool) {
-	a := arenaOf((*Content)(seg.Message()))
-	if a == nil || len(text) >= maxListLength {
+	body := p.addBytes(seg, i, len(text)+1)
+	copy(body, text)
+	return body != nil
+}
+
+// SetData is like SetText, for small data.
+func (p Place) SetData(seg *capnp.Segment, i int, data []byte) (ok bool) {
+	if len(data) >= leastLent {
 		return false
+	}
+	body := p.addBytes(seg, i, len(data))
+	copy(body, data)
+	return body != nil
+}
+
+// addBytes appends a list of n bytes, whose last word is zero, and sets pointer i to it. It returns nil if it can't.
+func (p Place) addBytes(seg *capnp.Segment, i, n int) []byte {
+	a := arenaOf((*Content)(seg.Message()))
+	if a == nil || n == 0 || n > maxListLength {
+		return nil
 	}
 	at, from := p.slot(seg, i), len(seg.Data())
 	if at == 0 {
-		return false
+		return nil
 	}
-	body, err := a.extend(int64(len(text)+word) / word * word)
+	body, err := a.extend(int64(n+word-1) / word * word)
 	if err != nil {
-		return false
+		return nil
 	}
-	le.PutUint64(body[len(body)-word:], 0) // the terminating zero, and the padding
-	copy(body, text)
-	listOf(byteList, len(text)+1).moved((from-at)/word-1).writeAt(seg.Data(), at)
-	return true
+	le.PutUint64(body[len(body)-word:], 0) // a text's terminating zero, and the padding
+	listOf(byteList, n).moved((from-at)/word-1).writeAt(seg.Data(), at)
+	return body
 }
