@@ -75,3 +75,31 @@ func TestLargeFramesReuseMemory(t *testing.T) {
 		t.Errorf("writing %d frames allocated %d bytes", frames, got)
 	}
 }
+
+// A kept body pins little else and is never reused. The first one is from the pool, which rounds sizes up, so it can't be kept.
+func TestKeepBody(t *testing.T) {
+	const size = 1 << 20
+	r := newFrameReader(bytes.NewReader(bytes.Repeat(numbered(1, size+64), 4)), DefaultLimits())
+	next := func() *inFrame { return must(r.next()).Arena.(*inFrame) }
+	if next().KeepBody(size) {
+		t.Error("a body with a fifth of unused memory was kept")
+	}
+	in := next()
+	if in.KeepBody(size / 2) {
+		t.Error("half of a body was kept")
+	}
+	if !in.KeepBody(size) || in.KeepBody(size) {
+		t.Fatal("the second body must be kept exactly once")
+	}
+	kept := in.body
+	want := bytes.Clone(kept)
+	Recycle(&in.msg)
+	for range 2 {
+		in = next()
+		clear(in.body)
+		Recycle(&in.msg)
+	}
+	if !bytes.Equal(kept, want) {
+		t.Error("a kept body has changed")
+	}
+}
