@@ -4,6 +4,7 @@
 // steps in causal order.
 //
 //	log.go       the Log, and what vats tell each other
+//	backlog.go   keeps messages undecoded while nobody looks
 //	messages.go  finds the messages of this vat that belong to a handoff
 //	record.go    a record is what one vat knows about a handoff
 //	handoff.go   a Handoff combines the records of its three vats
