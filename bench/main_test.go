@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +23,12 @@ func TestMain(m *testing.M) {
 	suite.ServePeer()
 	if os.Getenv(asCommand) != "" {
 		os.Exit(run(os.Args[1:]))
+	}
+	if way := os.Getenv(asBlocker); way != "" {
+		if err := serveBlockers(blocker{computes: way == "computes"}); err != nil {
+			log.Fatal(err)
+		}
+		return
 	}
 	goleak.VerifyTestMain(m)
 }

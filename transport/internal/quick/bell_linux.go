@@ -39,8 +39,9 @@ func (q *fastSocket) newBell() (bell, error) {
 		_, _, b.errno = syscall.RawSyscall6(syscall.SYS_EPOLL_CTL, uintptr(b.epoll), syscall.EPOLL_CTL_MOD, fd, uintptr(unsafe.Pointer(&b.event)), 0, 0)
 	}
 	b.isRung = func(uintptr) bool {
-		n, _ := syscall.EpollWait(b.epoll, make([]syscall.EpollEvent, 1), 0)
-		return n > 0
+		var event syscall.EpollEvent // An ordinary system call would wake the scheduler's monitor thread.
+		n, _, errno := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, uintptr(b.epoll), uintptr(unsafe.Pointer(&event)), 1, 0, 0, 0)
+		return errno == 0 && n > 0
 	}
 	var refused error
 	if b.instance, err = b.file.SyscallConn(); err == nil {

@@ -8,30 +8,173 @@ import (
 
 // An Alarm is a timer that is cheap enough to set for every message. Resetting a time.Timer can wake a thread, so an Alarm that is already
 // set keeps its time.
+//
+// A time.Timer has two faults here. Each expiry wakes two threads. And only an idle thread watches it, so it is late by up to a
+// whole method if the last such thread has left to run that method. So an alarm that keeps being set moves to a kernelTimer, until it has
+// been unused for a while. Even that rarely expires: see Hurry.
 type Alarm struct {
 	delay time.Duration
 	ring  func()
 	isSet atomic.Bool
+	mode  atomic.Int32 // an alarmMode; it changes under mu
+	setAt atomic.Int64 // the uptime at which kernel was set, or 0
 
-	mu    sync.Mutex
-	timer *time.Timer // nil until the first Set
+	mu     sync.Mutex
+	timer  *time.Timer  // nil until the first Set. Beside a kernelTimer, it runs guard
+	kernel *kernelTimer // only in onKernel
+	uses   int          // in a row, or since the latest guard
+	usedAt time.Duration
 }
+
+type alarmMode = int32
+
+const (
+	onTimer   alarmMode = iota // for good
+	mayMove                    // on the time.Timer until it is busy
+	onKernel                   // until it is unused
+	wasDenied                  // on the time.Timer until it is unused, because the process has got no kernelTimer
+)
+
+const (
+	busyUses   = 8 // uses in a row that make an alarm busy
+	rowDelays  = 3 // delays between two uses that end a row
+	guardEvery = 8 // delays between two calls of guard
+)
+
+var started = time.Now()
+
+func uptime() time.Duration { return time.Since(started) }
 
 // NewAlarm returns an alarm that isn't set.
 func NewAlarm(delay time.Duration, ring func()) *Alarm { return &Alarm{delay: delay, ring: ring} }
 
-// Set makes sure that a call of ring begins within the delay, on another goroutine. Calls of ring may overlap.
-func (a *Alarm) Set() {
+// allowKernel lets a new alarm use a kernelTimer. That doesn't follow the clock of a synctest bubble.
+func (a *Alarm) allowKernel() {
+	if hasKernelTimers {
+		a.mode.Store(mayMove)
+	}
+}
+
+// Set makes sure that a call of ring begins after about the delay, on another goroutine or in Hurry. Calls of ring may overlap.
+// It reports whether the alarm was already set.
+func (a *Alarm) Set() (wasSet bool) {
 	if a.isSet.Load() || a.isSet.Swap(true) {
+		return true
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.mode.Load() != onTimer {
+		a.useLocked()
+	}
+	a.startLocked()
+	return false
+}
+
+// startLocked starts the delay.
+func (a *Alarm) startLocked() {
+	if a.kernel != nil {
+		a.setAt.Store(int64(a.usedAt))
+		if a.kernel.set(a.delay + a.delay*2/5) {
+			return
+		}
+		a.leaveKernelLocked(wasDenied)
+	}
+	a.resetTimerLocked(a.delay)
+}
+
+func (a *Alarm) resetTimerLocked(d time.Duration) {
+	if a.timer == nil {
+		a.timer = time.AfterFunc(d, a.onTimer)
+	} else {
+		a.timer.Reset(d)
+	}
+}
+
+// useLocked counts a use, and moves a busy alarm to a kernelTimer, which the caller must set.
+func (a *Alarm) useLocked() {
+	now := uptime()
+	if a.kernel == nil && now-a.usedAt > rowDelays*a.delay {
+		a.uses = 0
+		a.mode.CompareAndSwap(wasDenied, mayMove)
+	}
+	a.uses, a.usedAt = a.uses+1, now
+	if a.mode.Load() != mayMove || a.uses < busyUses {
+		return
+	}
+	if a.kernel = newKernelTimer(&a.setAt, a.Hurry); a.kernel == nil {
+		a.mode.Store(wasDenied)
+		return
+	}
+	a.mode.Store(onKernel)
+	a.resetTimerLocked(guardEvery * a.delay)
+}
+
+// leaveKernelLocked closes the kernelTimer. If the alarm is set, the caller must start its delay again.
+func (a *Alarm) leaveKernelLocked(next alarmMode) {
+	a.kernel.close()
+	a.kernel, a.uses = nil, 0
+	a.setAt.Store(0)
+	a.mode.Store(next)
+}
+
+// Attend makes sure that some other thread watches an alarm that was set earlier, before this one runs code that may take long.
+func (a *Alarm) Attend() {
+	if a.mode.Load() != mayMove {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.timer == nil {
-		a.timer = time.AfterFunc(a.delay, a.fire)
+	if a.mode.Load() != mayMove || !a.isSet.Load() {
+		return
+	}
+	if a.useLocked(); a.kernel != nil {
+		a.startLocked()
 	} else {
+		go func() {}() // This wakes a thread, which then finds nothing to do but to watch timers.
+	}
+}
+
+// Hurry rings a busy alarm on this goroutine if its delay has passed. The kernel's timer expires a little later, and the next Set
+// postpones it, so no thread has to wake up for it. Ringing earlier would make floods of one-way messages a tenth slower.
+func (a *Alarm) Hurry() {
+	if at := a.setAt.Load(); at != 0 && uptime()-time.Duration(at) > a.delay && a.setAt.CompareAndSwap(at, 0) {
+		a.fire()
+	}
+}
+
+func (a *Alarm) onTimer() {
+	if a.guard() {
+		a.Hurry() // While all processors are busy, the kernelTimer's goroutines wait behind all others.
+	} else {
+		a.fire()
+	}
+}
+
+// guard closes the kernelTimer if it is no longer used, and reports whether there was one.
+func (a *Alarm) guard() (wasOnKernel bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case a.kernel == nil:
+		return false
+	case a.uses == 0 && a.setAt.Load() == 0:
+		a.leaveKernelLocked(mayMove)
+	default:
+		a.uses = 0
+		a.timer.Reset(guardEvery * a.delay)
+	}
+	return true
+}
+
+// Close releases the kernelTimer. The alarm keeps working.
+func (a *Alarm) Close() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.kernel != nil {
+		a.leaveKernelLocked(onTimer)
 		a.timer.Reset(a.delay)
 	}
+	a.mode.Store(onTimer)
 }
 
 func (a *Alarm) fire() {

@@ -1,0 +1,134 @@
+//go:build (amd64 || arm64) && !plainsockets
+
+package turns
+
+import (
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// These tests are on the real clock, so they wait for events, and the test's timeout catches a lost one.
+
+// A testAlarm reports each ring.
+type testAlarm struct {
+	*Alarm
+	rings chan struct{}
+}
+
+// newBusyAlarm returns an alarm whose next use makes it busy.
+func newBusyAlarm(t *testing.T, delay time.Duration) testAlarm {
+	a := testAlarm{rings: make(chan struct{}, 1000)}
+	a.Alarm = NewAlarm(delay, func() { a.rings <- struct{}{} })
+	a.allowKernel()
+	a.uses, a.usedAt = busyUses, uptime()+time.Hour
+	t.Cleanup(func() {
+		a.Close()
+		await(func() bool { return kernelTimers.Load() == 0 })
+	})
+	return a
+}
+
+func await(is func() bool) {
+	for !is() {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func (a testAlarm) wantMode(t *testing.T, want alarmMode) {
+	t.Helper()
+	if got := a.mode.Load(); got != want {
+		t.Fatalf("the alarm is in mode %d, want %d", got, want)
+	}
+}
+
+// TestWatchdogStepsIn keeps the goroutine in Go's poller from handling an expiry.
+func TestWatchdogStepsIn(t *testing.T) {
+	var setAt atomic.Int64
+	var calls atomic.Int32
+	handled := make(chan struct{})
+	timer := newKernelTimer(&setAt, func() {
+		if calls.Add(1) == 1 { // The poller's goroutine calls this once at its start.
+			<-handled
+		} else if setAt.CompareAndSwap(1, 0) {
+			close(handled)
+		}
+	})
+	if timer == nil {
+		t.Skip("this process can't have a timerfd")
+	}
+	await(func() bool { return calls.Load() == 1 })
+	setAt.Store(1)
+	timer.set(time.Microsecond)
+	<-handled
+	timer.close()
+	await(func() bool { return kernelTimers.Load() == 0 })
+}
+
+// TestIdleAlarmReleasesKernelTimer shows that an idle vat keeps no descriptor or thread, and that its alarm still rings.
+func TestIdleAlarmReleasesKernelTimer(t *testing.T) {
+	a := newBusyAlarm(t, time.Millisecond)
+	for range 2 {
+		a.Set()
+		<-a.rings
+		await(func() bool { return kernelTimers.Load() == 0 })
+		a.wantMode(t, mayMove)
+	}
+}
+
+// TestHurryRingsOnlyLate uses a delay that never passes during the test.
+func TestHurryRingsOnlyLate(t *testing.T) {
+	a := newBusyAlarm(t, time.Hour)
+	a.Set()
+	a.wantMode(t, onKernel)
+	if a.Hurry(); len(a.rings) != 0 {
+		t.Fatal("the alarm has rung at once")
+	}
+	a.setAt.Add(-int64(61 * time.Minute))
+	a.Hurry()
+	if a.Hurry(); len(a.rings) != 1 {
+		t.Fatalf("the alarm has rung %d times, want once", len(a.rings))
+	}
+}
+
+func TestClosedAlarmRings(t *testing.T) {
+	a := newBusyAlarm(t, 20*time.Millisecond)
+	a.Set()
+	a.Close()
+	<-a.rings
+	a.Set()
+	<-a.rings
+	a.wantMode(t, onTimer)
+}
+
+func TestAlarmWithoutDescriptors(t *testing.T) {
+	a := newBusyAlarm(t, time.Millisecond)
+	time.Sleep(time.Millisecond) // Go's timers need descriptors once, too.
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: limit.Max}); err != nil {
+		t.Skip(err)
+	}
+	defer syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit)
+	a.Set()
+	a.wantMode(t, wasDenied)
+	<-a.rings
+}
+
+func TestKernelTimersAreBounded(t *testing.T) {
+	var alarms []*Alarm
+	for range maxKernelTimers + 1 {
+		a := NewAlarm(time.Hour, func() {})
+		defer a.Close()
+		a.allowKernel()
+		a.uses = busyUses
+		a.Set()
+		alarms = append(alarms, a)
+	}
+	t.Cleanup(func() { await(func() bool { return kernelTimers.Load() == 0 }) })
+	testAlarm{Alarm: alarms[0]}.wantMode(t, onKernel)
+	testAlarm{Alarm: alarms[maxKernelTimers]}.wantMode(t, wasDenied)
+}
