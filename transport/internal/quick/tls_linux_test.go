@@ -33,8 +33,16 @@ func (w *withholding) Write(p []byte) (int, error) {
 	return len(p), err
 }
 
-// tlsPair connects a reader and a writer through Unix sockets, where bytes have arrived when their write returns.
-func tlsPair(t *testing.T) (*TLS, *tls.Conn, *withholding) {
+// A redirected socket writes to what NewTLS returns, as in package transport.
+type redirected struct {
+	net.Conn
+	to io.Writer
+}
+
+func (r *redirected) Write(p []byte) (int, error) { return r.to.Write(p) }
+
+// tlsPair connects a reader and a writer through Unix sockets, where bytes have arrived when their write returns. The writer logs its secrets.
+func tlsPair(t *testing.T, secrets io.Writer) (*TLS, *tls.Conn, *withholding) {
 	check := func(err error) {
 		if err != nil {
 			t.Fatal(err)
@@ -53,17 +61,19 @@ func tlsPair(t *testing.T) (*TLS, *tls.Conn, *withholding) {
 	cert, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, key.Public(), key)
 	check(err)
 	sock, below := New(ends[0].(Socket)), &withholding{Conn: ends[1]}
-	server := tls.Server(sock, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: key}}})
-	writer, greeted := tls.Client(below, &tls.Config{InsecureSkipVerify: true}), make(chan error)
+	above := &redirected{sock, sock}
+	server := tls.Server(above, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: key}}})
+	writer, greeted := tls.Client(below, &tls.Config{InsecureSkipVerify: true, KeyLogWriter: secrets}), make(chan error)
 	go func() { greeted <- writer.Handshake() }()
 	check(errors.Join(server.Handshake(), <-greeted))
-	reader, _ := NewTLS(server, sock)
+	reader, records := NewTLS(server, sock)
+	above.to = records
 	return reader, writer, below
 }
 
 // TestReadJoinsRecords expects all complete records in one read, which neither waits for an incomplete one nor loses it.
 func TestReadJoinsRecords(t *testing.T) {
-	reader, writer, below := tlsPair(t)
+	reader, writer, below := tlsPair(t, nil)
 	write := func(records ...string) {
 		for _, r := range records {
 			if _, err := io.WriteString(writer, r); err != nil {
