@@ -2,6 +2,7 @@ package turns
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -47,5 +48,27 @@ func TestScheduler(t *testing.T) {
 			scheduler.runs[n]()
 			r.want(t, []int{n})
 		}
+	})
+}
+
+// TestRunAfterFollowsCollect adds its event while a turn runs, so that it shares a batch with the event before it.
+func TestRunAfterFollowsCollect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		isCollected := true
+		l := New(Config{Turn: func(e Event) { e.Handle() }, Collect: func(tasks Tasks) Tasks { isCollected = true; return tasks }})
+		defer l.Close()
+		blocked := make(chan struct{})
+		go l.Do(Func(func() { <-blocked }))
+		synctest.Wait()
+		l.Post(Func(func() { isCollected = false }))
+		go func() {
+			synctest.Wait()
+			close(blocked)
+		}()
+		l.RunAfter(func() {
+			if !isCollected {
+				t.Error("the effects of the event before are still to come")
+			}
+		})
 	})
 }
