@@ -26,4 +26,5 @@
 //   - [Callers] batches the next calls of goroutines that got their results together.
 //
 // Each timer that fires wakes a thread, so a loop has only one. A [Delay] lets its connections share it.
+// A busy loop ticks right after a write instead: see [Alarm].
 package turns
