@@ -24,6 +24,7 @@ type streamConn struct {
 	stream      stream
 	in          *frameReader
 	out         frameWriter
+	moved       struct{ acked, received uint64 } // bytes, at the latest TakeBusy
 
 	closing  sync.Once
 	closeErr error

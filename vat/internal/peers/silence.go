@@ -12,7 +12,8 @@ import (
 // A peer is quiet if it hasn't answered for Limits.Probe. It is silent if handoffs or the results of forwarded calls have waited for
 // half of Limits.Dial without an answer. A dial takes three round trips, so an idle link that can be dialed isn't silent.
 //
-// The wait is counted in ticks, so that a pause of this process doesn't count against the peer.
+// The wait is counted in ticks, so that a pause of this process doesn't count against the peer. It begins again while the link is busy:
+// the answer is behind a backlog then, and results that are repeated through a forwarder would only add to that.
 const ticksPerDial, ticksToSilence = 10, 5
 
 // A watch measures how long a peer hasn't answered.
@@ -21,6 +22,13 @@ type watch struct {
 	ticks      int         // since then, counting only whole ticks in which something has waited
 	timer      *time.Timer // ends the current tick; nil while nothing waits
 	isLogged   bool        // the current silence was logged
+}
+
+// A busyGauge is a connection that can tell whether it has moved a backlog since it was last asked. TCP on Linux can.
+type busyGauge interface{ TakeBusy() bool }
+
+func (p *peer) takeBusy() bool {
+	return p.conn != nil && p.conn.gauge != nil && p.conn.gauge.TakeBusy()
 }
 
 // IsQuiet implements session.Config.IsQuiet.
@@ -63,6 +71,8 @@ func (p *peer) endTick(since time.Time) {
 	case !p.session.IsOpen(), !w.answeredAt.Equal(since):
 	case w.ticks == 0 && !(p.session.AwaitsPeer() && p.session.Probe()):
 		return
+	case p.takeBusy():
+		w.ticks = 1
 	case w.ticks+1 < ticksToSilence:
 		w.ticks++
 	default:
