@@ -43,6 +43,32 @@ func TestWorkerGetsProxiedMessages(t *testing.T) {
 	}
 }
 
+// TestCrowdLeavesRoomAtWorker lets proxied messages exceed the node's share of a worker's memory.
+func TestCrowdLeavesRoomAtWorker(t *testing.T) {
+	longtests.Slow(t)
+	simulate(t, func(t *testing.T, w *world) {
+		w.limits.PeerBytes = 128 << 20
+		worker := w.start("worker", client)
+		w.limits = vat.Limits{}
+		bystander := w.start("bystander", client)
+		other := bystander.pick(worker)
+		defer other.Release()
+		worker.register(job{&w.journal, true})
+		for i := range 2 {
+			j := w.start(fmt.Sprint("user", i), client).pick(worker)
+			defer j.Release()
+			for range 300 {
+				must(0, j.Run(vat.OneWay(w.ctx), 0, 2000, megabyte[:128<<10]))
+			}
+		}
+		time.Sleep(time.Second)
+		if err := other.Run(w.ctx, 0, 0, megabyte); err != nil {
+			t.Errorf("a call to another object of the worker: %v", err)
+		}
+		time.Sleep(30 * time.Minute)
+	})
+}
+
 // TestEachCallerHasOwnLimits lets one user exceed Limits.CallBytes at a worker, through the tail calls of a node.
 func TestEachCallerHasOwnLimits(t *testing.T) {
 	longtests.Slow(t)

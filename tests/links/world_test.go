@@ -114,7 +114,7 @@ type world struct {
 	t       *testing.T
 	ctx     context.Context
 	numbers atomic.Uint32
-	limits  vat.Limits // of the members that start from now on
+	limits  vat.Limits // of the parties that start from now on
 }
 
 func simulate(t *testing.T, f func(*testing.T, *world)) {
@@ -163,7 +163,7 @@ func (w *world) start(name string, r role) *party {
 		time.Sleep(time.Second) // for gossip
 	} else {
 		p.Finder = w.Dial(name, func(c *vatwork.ClientConfig) {
-			c.Logger = slog.New(recorder{c.Logger.Handler(), p})
+			c.Logger, c.Limits = slog.New(recorder{c.Logger.Handler(), p}), w.limits
 			c.Nodes = []string{fmt.Sprintf("%s@%s", bob.ID(), bob.Addrs()[0])}
 			if r != client {
 				c.Listen = "127.0.0.1:7100"
