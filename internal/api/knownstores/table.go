@@ -11,6 +11,8 @@ import (
 
 const maxStores = 1024 // stores of saved references that a node remembers; beyond: Erase covers further ones only while they have a name
 
+const savesPerHold = 20
+
 // A File holds a Table between two runs of its node.
 type File interface {
 	Stores() ([]byte, error)
@@ -91,9 +93,21 @@ func (t *Table) setLocked(name string, since time.Time) {
 		return
 	}
 	t.missingSince[name] = since
-	if !since.IsZero() { // Otherwise a crash, however much later, would bring a retired store back.
-		time.AfterFunc(t.hold-time.Since(since), t.Save)
+	if !since.IsZero() {
+		t.saveWhileMissing(name, since)
 	}
+}
+
+// saveWhileMissing saves the table periodically until a store is retired or seen again. Otherwise each crash would restart its hold time.
+func (t *Table) saveWhileMissing(name string, since time.Time) {
+	time.AfterFunc(min(t.hold/savesPerHold, t.hold-time.Since(since)), func() {
+		t.Save()
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.missingSince[name].Equal(since) && time.Since(since) < t.hold {
+			t.saveWhileMissing(name, since)
+		}
+	})
 }
 
 func (t *Table) forgetRetiredLocked() {

@@ -46,3 +46,21 @@ func TestTable(t *testing.T) {
 		table.Close()
 	})
 }
+
+// TestCrashesKeepTheCount runs a node for a few minutes at a time, and never closes its table.
+func TestCrashesKeepTheCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		text := []byte(`{"Stores": {"retired": 0}}`)
+		for run := range 4 {
+			file := &memoryFile{text: text}
+			table := Open(file, 10*time.Minute, slog.New(slog.DiscardHandler))
+			if _, isKnown := table.All()["retired"]; isKnown != (run < 3) {
+				t.Errorf("after %d runs of four minutes, All() = %v", run, table.All())
+			}
+			time.Sleep(4 * time.Minute)
+			synctest.Wait()
+			text = file.text
+			table.Close()
+		}
+	})
+}

@@ -177,7 +177,7 @@ func knownStores(ctx context.Context, at vatwork.Finder) (map[string]string, err
 	}
 	stores := map[string]string{}
 	for _, e := range remembered {
-		stores[e.Name] = fmt.Sprintf("the store %s, which counts as retired once it has been missing for %v", e.Name, names.Hold)
+		stores[e.Name] = fmt.Sprintf("the store %s, which counts as retired once the nodes have run for %v without it", e.Name, names.Hold)
 	}
 	for _, r := range records {
 		if storeapi.IsStore(r.Name) && r.State != names.Absent {
