@@ -197,6 +197,12 @@ func TestAdmission(t *testing.T) {
 	}
 }
 
+func TestCallBeyondAdmission(t *testing.T) {
+	h := newTestHost(t, Policy{}, Admission{Bytes: 10})
+	h.Begin()
+	wantExc(t, "Admit", h.Admit(11), exc.Overloaded, "object/x: 0 calls with 0 bytes wait: Admission allows 1024 with 10, and this call alone is larger")
+}
+
 // TestStreamsBesideAdmission makes more streaming calls than Admission allows others. The host ends after the last one.
 func TestStreamsBesideAdmission(t *testing.T) {
 	h := newTestHost(t, Policy{}, Admission{Calls: 1})

@@ -79,7 +79,11 @@ var (
 type Refusal struct{ Used, Limit Amount }
 
 func (r *Refusal) Error() string {
-	return fmt.Sprintf("%d calls with %d bytes wait: Admission allows %d with %d", r.Used.Count, r.Used.Bytes, r.Limit.Count, r.Limit.Bytes)
+	text := fmt.Sprintf("%d calls with %d bytes wait: Admission allows %d with %d", r.Used.Count, r.Used.Bytes, r.Limit.Count, r.Limit.Bytes)
+	if r.Used == (Amount{}) {
+		text += ", and this call alone is larger"
+	}
+	return text
 }
 
 // Put admits x, and queues it. At the limit, a call gets a *Refusal, and a message ErrFull: its sender may then call Wait.
