@@ -33,7 +33,7 @@ func (r *Registry) withStores(n news) directoryapi.News {
 	if !n.complete {
 		return says
 	}
-	for name, missing := range r.stores().All() {
+	for name, missing := range r.stores().ForMembers() {
 		if !slices.ContainsFunc(n.records, func(held Record) bool { return held.Name == name }) {
 			says.Entries = append(says.Entries, Record{Name: name, Stamp: uint64(missing)}.entry())
 		}

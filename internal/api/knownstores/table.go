@@ -2,6 +2,7 @@ package knownstores
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"log/slog"
 	"maps"
@@ -28,6 +29,7 @@ type Table struct {
 
 	mu           sync.Mutex
 	missingSince map[string]time.Time // by the store's name; zero while it is open
+	inherited    map[string]time.Time // missingSince as it was after the first restart: see ForMembers
 
 	saving   sync.Mutex // guards the fields below, and is locked before mu
 	saved    []byte
@@ -37,12 +39,14 @@ type Table struct {
 // savedTable is the content of the file, in JSON.
 type savedTable struct {
 	Stores map[string]time.Duration // how long each has been missing
+
+	Inherited map[string]time.Time `json:",omitempty"`
 }
 
 // Open returns the table that the node saved in its last run. A damaged file doesn't prevent a start, because other members
 // have the same entries.
 func Open(file File, hold time.Duration, log *slog.Logger) *Table {
-	t := &Table{file: file, hold: hold, log: log, missingSince: map[string]time.Time{}}
+	t := &Table{file: file, hold: hold, log: log, missingSince: map[string]time.Time{}, inherited: map[string]time.Time{}}
 	var saved savedTable
 	text, err := file.Stores()
 	if len(text) > 0 {
@@ -54,6 +58,14 @@ func Open(file File, hold time.Duration, log *slog.Logger) *Table {
 	t.saved = text
 	for name, missing := range saved.Stores {
 		t.Merge(name, missing)
+	}
+	t.mu.Lock()
+	for name, since := range t.missingSince {
+		t.inherited[name] = cmp.Or(saved.Inherited[name], since)
+	}
+	t.mu.Unlock()
+	if len(saved.Stores) > 0 {
+		t.Save()
 	}
 	return t
 }
@@ -68,6 +80,7 @@ func (t *Table) SetOpen(name string, isOpen bool) {
 	since, isKnown := t.missingSince[name]
 	if isOpen {
 		t.setLocked(name, time.Time{})
+		delete(t.inherited, name)
 	} else if isKnown && since.IsZero() {
 		t.setLocked(name, time.Now())
 	}
@@ -84,6 +97,9 @@ func (t *Table) Merge(name string, missing time.Duration) {
 	since := time.Now().Add(-missing)
 	if !isKnown || !known.IsZero() && since.After(known) {
 		t.setLocked(name, since)
+	}
+	if first, ok := t.inherited[name]; ok && since.After(first) {
+		t.inherited[name] = since
 	}
 }
 
@@ -112,6 +128,7 @@ func (t *Table) saveWhileMissing(name string, since time.Time) {
 
 func (t *Table) forgetRetiredLocked() {
 	maps.DeleteFunc(t.missingSince, func(_ string, since time.Time) bool { return !since.IsZero() && time.Since(since) >= t.hold })
+	maps.DeleteFunc(t.inherited, func(name string, _ time.Time) bool { return t.missingSince[name].IsZero() })
 }
 
 // All returns how long each store has been missing, which is 0 for an open one.
@@ -132,6 +149,27 @@ func (t *Table) All() map[string]time.Duration {
 	return all
 }
 
+// ForMembers is like All, but also counts the time for which the node has been down, except for its first restart. Otherwise a member
+// that runs only now and then would keep bringing a retired store back to the others.
+func (t *Table) ForMembers() map[string]time.Duration {
+	if t == nil {
+		return nil
+	}
+	all := t.All()
+	for name, since := range t.copyInherited() {
+		if all[name] = max(all[name], time.Since(since)); all[name] >= t.hold {
+			delete(all, name)
+		}
+	}
+	return all
+}
+
+func (t *Table) copyInherited() map[string]time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.inherited)
+}
+
 // Save writes the file if the table has changed. It only logs an error.
 func (t *Table) Save() {
 	t.saving.Lock()
@@ -140,7 +178,7 @@ func (t *Table) Save() {
 	if t.isClosed || len(all) == 0 && len(t.saved) == 0 {
 		return
 	}
-	text, err := json.Marshal(savedTable{all})
+	text, err := json.Marshal(savedTable{all, t.copyInherited()})
 	if err == nil && !bytes.Equal(text, t.saved) {
 		err = t.file.SaveStores(text)
 	}

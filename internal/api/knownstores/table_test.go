@@ -64,3 +64,30 @@ func TestCrashesKeepTheCount(t *testing.T) {
 		}
 	})
 }
+
+// TestShortRunsDontReviveStore restarts a member every five minutes, beside one that stays up.
+func TestShortRunsDontReviveStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := slog.New(slog.DiscardHandler)
+		steady, file := Open(new(memoryFile), 10*time.Minute, log), new(memoryFile)
+		defer steady.Close()
+		steady.Merge("retired", 0)
+		tell := func(from, to *Table) {
+			time.Sleep(time.Millisecond)
+			for name, missing := range from.ForMembers() {
+				to.Merge(name, missing)
+			}
+		}
+		for run := range 8 {
+			brief := Open(file, 10*time.Minute, log)
+			tell(brief, steady)
+			tell(steady, brief)
+			if _, isKnown := steady.All()["retired"]; isKnown != (run < 3) {
+				t.Errorf("in run %d, the steady member has %v", run, steady.All())
+			}
+			time.Sleep(5 * time.Second)
+			brief.Close()
+			time.Sleep(5 * time.Minute)
+		}
+	})
+}
