@@ -5,17 +5,22 @@ import (
 	"time"
 )
 
-// TestTakeBusy is on the real clock, so it waits for each state, and the test's timeout catches one that never comes.
-func TestTakeBusy(t *testing.T) {
+func isBusy(c *streamConn) bool {
+	is, _ := c.SampleLink()
+	return is
+}
+
+// TestBusyLink is on the real clock, so it waits for each state, and the test's timeout catches one that never comes.
+func TestBusyLink(t *testing.T) {
 	dialed, accepted := connect(t, listenTLS(t, Config{}), listenTLS(t, Config{}))
 	sender, receiver := dialed.(*streamConn), accepted.(*streamConn)
-	sender.TakeBusy()
-	receiver.TakeBusy()
+	isBusy(sender)
+	isBusy(receiver)
 	if err := sender.WriteFrames([][]byte{numbered(1, 64)}); err != nil {
 		t.Fatal(err)
 	}
 	must(receiver.ReadFrame())
-	if sender.TakeBusy() || receiver.TakeBusy() {
+	if isBusy(sender) || isBusy(receiver) {
 		t.Error("a small message has made the connection busy")
 	}
 
@@ -26,18 +31,35 @@ func TestTakeBusy(t *testing.T) {
 		}
 	}()
 	for _, c := range []*streamConn{sender, receiver} {
-		for !c.TakeBusy() {
+		for !isBusy(c) {
 			time.Sleep(time.Millisecond)
 			Recycle(must(receiver.ReadFrame()))
 		}
 	}
 	// A peer that doesn't read leaves a backlog, which doesn't move.
 	for _, c := range []*streamConn{sender, receiver} {
-		for c.TakeBusy() {
+		for isBusy(c) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
 	receiver.Close()
 	sender.Close()
 	<-written
+}
+
+// TestPausedPeer sends to a peer that doesn't read. Only a connection that gets heartbeats may rely on that.
+func TestPausedPeer(t *testing.T) {
+	dialed, _ := connect(t, listenTLS(t, Config{}), listenTLS(t, Config{}))
+	c := dialed.(*streamConn)
+	if err := c.WriteFrames([][]byte{numbered(1, 64)}); err != nil {
+		t.Fatal(err)
+	}
+	c.peer.Features, c.local.dialsOnly = c.peer.Features|featureHeartbeats, true
+	for _, isPaused := c.SampleLink(); !isPaused; _, isPaused = c.SampleLink() {
+		time.Sleep(time.Millisecond)
+	}
+	c.local.dialsOnly = false
+	if _, isPaused := c.SampleLink(); isPaused {
+		t.Error("a connection without heartbeats reports a paused peer")
+	}
 }

@@ -27,13 +27,17 @@ func isHeartbeat(msg *capnp.Message) bool {
 	return err == nil && msg.NumSegments() == 1 && string(first.Data()) == string(heartbeatFrame[8:])
 }
 
+func getsHeartbeats(c Conn) bool {
+	return c.Peer().Features.Has(featureHeartbeats) && c.Local().dialsOnly && !c.Peer().dialsOnly
+}
+
 // startHeartbeatsLocked starts to send or expect heartbeats, if the connection has them. The caller must hold a.mu.
 func (a *Actor) startHeartbeatsLocked() {
 	switch peer := a.conn.Peer(); {
 	case !peer.Features.Has(featureHeartbeats):
 	case peer.dialsOnly:
 		a.repeatLocked(heartbeatInterval, a.sendHeartbeat)
-	case a.conn.Local().dialsOnly:
+	case getsHeartbeats(a.conn):
 		a.getsHeartbeats = true
 		if a.stream != nil { // Otherwise a large frame that is still arriving would look like silence.
 			a.watchSilenceLocked(max(minSilence, a.conn.Limits().KeepAlive/2).Truncate(silenceTick))

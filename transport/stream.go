@@ -24,7 +24,7 @@ type streamConn struct {
 	stream      stream
 	in          *frameReader
 	out         frameWriter
-	moved       struct{ acked, received uint64 } // bytes, at the latest TakeBusy
+	moved       struct{ acked, received uint64 } // bytes, at the latest SampleLink
 
 	closing  sync.Once
 	closeErr error

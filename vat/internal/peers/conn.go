@@ -21,7 +21,7 @@ type conn struct {
 	actor  *transport.Actor
 	pid    *actor.PID
 	out    *sender
-	gauge  busyGauge    // nil if the connection has none
+	gauge  linkGauge    // nil if the connection has none
 	load   atomic.Int32 // a load: see updateLoad
 	isFull atomic.Bool  // the queue has reached Limits.QueueBytes: see AwaitRoom
 
@@ -47,7 +47,7 @@ func (p *peer) newConn(t transport.Conn) (*conn, error) {
 	for range maxArrivals {
 		c.free <- &arrival{conn: c}
 	}
-	c.gauge, _ = t.(busyGauge)
+	c.gauge, _ = t.(linkGauge)
 	c.reader = p.all.loop.NewReader(c.readOn)
 	c.actor = transport.NewActor(t, c, t.Limits())().(*transport.Actor)
 	c.actor.SetShare(p.session.Share())

@@ -12,8 +12,9 @@ import (
 // A peer is quiet if it hasn't answered for Limits.Probe. It is silent if handoffs or the results of forwarded calls have waited for
 // half of Limits.Dial without an answer. A dial takes three round trips, so an idle link that can be dialed isn't silent.
 //
-// The wait is counted in ticks, so that a pause of this process doesn't count against the peer. It begins again while the link is busy:
-// the answer is behind a backlog then, and results that are repeated through a forwarder would only add to that.
+// The wait is counted in ticks, so that a pause of this process doesn't count against the peer. A busy link counts as an answer,
+// because the real one is behind a backlog, and results that are repeated through a forwarder would only add to that. And a client keeps
+// waiting for a paused node, which the introducer can't reach either. The lack of heartbeats ends that wait.
 const ticksPerDial, ticksToSilence = 10, 5
 
 // A watch measures how long a peer hasn't answered.
@@ -24,11 +25,16 @@ type watch struct {
 	isLogged   bool        // the current silence was logged
 }
 
-// A busyGauge is a connection that can tell whether it has moved a backlog since it was last asked. TCP on Linux can.
-type busyGauge interface{ TakeBusy() bool }
+// A linkGauge is a connection that can tell what it has done since it was last asked. TCP on Linux can.
+type linkGauge interface {
+	SampleLink() (isBusy, isPeerPaused bool)
+}
 
-func (p *peer) takeBusy() bool {
-	return p.conn != nil && p.conn.gauge != nil && p.conn.gauge.TakeBusy()
+func (p *peer) sampleLink() (isBusy, isPeerPaused bool) {
+	if p.conn == nil || p.conn.gauge == nil {
+		return false, false
+	}
+	return p.conn.gauge.SampleLink()
 }
 
 // IsQuiet implements session.Config.IsQuiet.
@@ -67,12 +73,16 @@ func (p *peer) watchSilence() {
 
 // endTick ends a tick. since is what answeredAt was at its beginning.
 func (p *peer) endTick(since time.Time) {
+	isBusy, isPeerPaused := p.sampleLink()
 	switch w := &p.watch; {
 	case !p.session.IsOpen(), !w.answeredAt.Equal(since):
 	case w.ticks == 0 && !(p.session.AwaitsPeer() && p.session.Probe()):
 		return
-	case p.takeBusy():
-		w.ticks = 1
+	case w.ticks > 0 && isBusy: // The first sample may cover a long time.
+		w.answered()
+		p.session.NoteWorkingLink()
+		p.all.cfg.Core.AdvanceHandoffs()
+	case w.ticks > 0 && isPeerPaused:
 	case w.ticks+1 < ticksToSilence:
 		w.ticks++
 	default:

@@ -181,7 +181,7 @@ func (v *scriptedVat) mayFallSilent(peer int) bool {
 	case s.IsSilent():
 		return s.answers.has((*answer).mayRepeat)
 	}
-	return !v.peers[peer].wasSilent && (s.AwaitsPeer() || slices.ContainsFunc(s.pending, func(p pendingStart) bool { return p.isHandoff }))
+	return !v.peers[peer].wasSilent && (s.AwaitsPeer() || slices.ContainsFunc(s.pending, func(p pendingStart) bool { return p.accept != nil && p.accept.hasVine() }))
 }
 
 // resultsWaitFor reports whether the results of a forwarded call wait for s to connect.
