@@ -1,4 +1,4 @@
-//go:build (amd64 || arm64) && !plainsockets
+//go:build (amd64 || arm64) && !plainsockets && !race
 
 package turns
 
@@ -95,7 +95,8 @@ func (t *kernelTimer) watch(expire func()) {
 // awaitNeglect returns when an expiry has gone unhandled, the timer is closed, or ppoll fails.
 //
 // It gives up the goroutine's processor first, which an ordinary system call would keep for up to 20 ms. Until it has one again,
-// the stack must not grow, and the race detector must not run. So it reads the atomic values directly.
+// the stack must not grow, so it reads the atomic values directly. The race detector must not run either, and its coverage counters
+// would, so such builds use Go's timers.
 //
 //go:nosplit
 //go:norace

@@ -1,4 +1,4 @@
-//go:build (amd64 || arm64) && !plainsockets
+//go:build (amd64 || arm64) && !plainsockets && !race
 
 package turns
 
