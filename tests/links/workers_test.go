@@ -62,7 +62,7 @@ func TestCrowdLeavesRoomAtWorker(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Second)
-		if err := other.Run(w.ctx, 0, 0, megabyte); err != nil {
+		if err := other.Run(w.ctx, 0, 0, make([]byte, 4<<20)); err != nil {
 			t.Errorf("a call to another object of the worker: %v", err)
 		}
 		time.Sleep(30 * time.Minute)
