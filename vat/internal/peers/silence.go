@@ -67,6 +67,7 @@ func (p *peer) afterTick(f func()) {
 func (p *peer) watchSilence() {
 	if p.watch.timer == nil && p.session.IsOpen() && (p.session.MayAwaitPeer() || p.watch.ticks > 0 && !p.session.IsSilent()) {
 		since := p.watch.answeredAt
+		p.sampleLink() // The next sample covers only this tick.
 		p.afterTick(func() { p.endTick(since) })
 	}
 }
@@ -75,13 +76,14 @@ func (p *peer) watchSilence() {
 func (p *peer) endTick(since time.Time) {
 	isBusy, isPeerPaused := p.sampleLink()
 	switch w := &p.watch; {
-	case !p.session.IsOpen(), !w.answeredAt.Equal(since):
-	case w.ticks == 0 && !(p.session.AwaitsPeer() && p.session.Probe()):
-		return
-	case w.ticks > 0 && isBusy: // The first sample may cover a long time.
+	case !p.session.IsOpen():
+	case isBusy: // This comes first, because the Returns of the calls in a backlog don't answer the probe.
 		w.answered()
 		p.session.NoteWorkingLink()
 		p.all.cfg.Core.AdvanceHandoffs()
+	case !w.answeredAt.Equal(since):
+	case w.ticks == 0 && !(p.session.AwaitsPeer() && p.session.Probe()):
+		return
 	case w.ticks > 0 && isPeerPaused:
 	case w.ticks+1 < ticksToSilence:
 		w.ticks++
@@ -89,7 +91,6 @@ func (p *peer) endTick(since time.Time) {
 		err := rpc.Disconnect("%s has not answered within %v: half of Limits.Dial", p.name(), p.all.limits.Dial/2)
 		p.logSilence(err)
 		p.session.SetSilent(err)
-		return
 	}
 	p.watchSilence()
 }
