@@ -186,10 +186,13 @@ func callAcrossCut(ctx context.Context, t *testing.T, node *vatwork.Node, way, f
 		}
 		return time.Since(began).Round(time.Millisecond)
 	}
+	isDirect := func(j links.Job) bool { return node.Member().NameOf(vat.HostOf(node.Vat(), j)) == "carol" }
 	direct := pick()
 	defer direct.Release()
-	carolID := vat.HostOf(node.Vat(), direct)
-	isDirect := func(j links.Job) bool { return vat.HostOf(node.Vat(), j) == carolID }
+	for !isDirect(direct) { // If Alice and Carol have joined at the same moment, it is proxied until they hear of each other.
+		require(t, ctx.Err())
+		time.Sleep(10 * time.Millisecond)
+	}
 	fmt.Printf("%s without a cut: %v\n", first, timed(first))
 
 	if way != "to-alice" {
