@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -59,6 +60,8 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
+var interfacesHint = regexp.MustCompile(`: the object at \w+ implements [^"]*`)
+
 // runExact runs s in the fixed schedule, and compares or rewrites its observed lines.
 func runExact(t *testing.T, s *script) {
 	var observed []string
@@ -72,6 +75,9 @@ func runExact(t *testing.T, s *script) {
 		return
 	}
 	got, want := strings.Join(observed, "\n")+"\n", strings.Join(s.lines, "\n")+"\n"
+	if !capnpbugs.AreWorkedAround() { // A vat can't see a capnpc-go server's interfaces then.
+		want = interfacesHint.ReplaceAllString(want, "")
+	}
 	switch {
 	case got == want:
 	case *update:
