@@ -195,7 +195,7 @@ func TestOldEvents(t *testing.T) {
 	}
 }
 
-// TestWatchKeys changes objects while the loop is busy with them. Each key comes again, and many events count as few.
+// TestWatchKeys changes objects while the loop is busy with them. Each key comes again, and many events count as one.
 func TestWatchKeys(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		node := start(t, configure(t, "one"))
@@ -215,9 +215,10 @@ func TestWatchKeys(t *testing.T) {
 			case 3:
 				shout(t, node, "last", "new")
 			}
+			time.Sleep(10 * time.Second) // The loop stays busy until the events have arrived.
 		}
-		if len(got) > 100 {
-			t.Errorf("WatchKeys() yields %d keys for 200 events of one object", len(got))
+		if want := []string{"a", "a", "a", "last"}; !slices.Equal(got, want) {
+			t.Errorf("WatchKeys() yields %q for 200 events of one object, want %q", got, want)
 		}
 	})
 }
