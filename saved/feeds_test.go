@@ -195,7 +195,7 @@ func TestOldEvents(t *testing.T) {
 	}
 }
 
-// TestWatchKeys changes objects while the loop is busy with them. Each key comes again, and many events count as one.
+// TestWatchKeys changes objects while the loop is busy with them. Their events are coalesced, so each key is yielded once more.
 func TestWatchKeys(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		node := start(t, configure(t, "one"))

@@ -237,7 +237,7 @@ var plans = []plan{
 		arrive:  []string{"b: get", "c: first second"},
 	},
 	{
-		// If the host could take the caller for silent, too, the search would need more than 20 million states.
+		// The host never marks the caller as silent here, because the search would then exceed 20 million states.
 		name: "pipelined handoff to a slow host", long: "none",
 		knows: "ab bc", connected: "ac", quiet: "ac",
 		script:  []string{"a: x = b.get(); x.first()", "a: x.second()"},

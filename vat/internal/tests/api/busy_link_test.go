@@ -10,7 +10,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// A linkState has what TCP reports on a thin link, or for a paused peer.
+// A linkState holds the values that a fake connection returns from SampleLink.
 type linkState struct{ isBusy, isPeerPaused atomic.Bool }
 
 type gauged struct {
@@ -22,7 +22,7 @@ func (c gauged) SampleLink() (isBusy, isPeerPaused bool) {
 	return c.isBusy.Load(), c.isPeerPaused.Load()
 }
 
-// A gaugedWorld has Alice, whose connections report the linkState, and Bob, who can introduce her to Carol.
+// A gaugedWorld is a three-vat setup in which the test controls what SampleLink reports on Alice's connections.
 type gaugedWorld struct {
 	*world
 	linkState
@@ -113,7 +113,7 @@ func TestWorkingLinkIsNotSilent(t *testing.T) {
 	}
 }
 
-// TestBacklogOfManyCalls has the Accept wait behind calls that keep returning. Those Returns don't answer it, but the link does.
+// TestBacklogOfManyCalls checks that a busy link releases the calls held for an Accept, even while earlier calls keep returning.
 func TestBacklogOfManyCalls(t *testing.T) {
 	inGaugedWorld(t, func(w *gaugedWorld) {
 		const backlog = 8
