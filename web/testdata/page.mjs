@@ -195,8 +195,9 @@ const tests = {
 		const early = [
 			library.all().map(book => library.swap(book).title()), library.open("y").map(y => [y.title(), book.title()]),
 			library.all().map(a => library.all().map(b => [a.title(), library.swap(b).title()]))[2][0],
+			library.swap(book).title(), // Before the connection opens, the argument is a promise that resolves to the node's own object.
 		]
-		assert.deepEqual(await Promise.all(early), [["one", "two", "three"], ["y", "x"], ["three", "one"]])
+		assert.deepEqual(await Promise.all(early), [["one", "two", "three"], ["y", "x"], ["three", "one"], "x"])
 		assert.deepEqual(await library.all().map(book => library.swap(book).title()), ["one", "two", "three"])
 		const text = "\ufeffgrüße 😀".repeat(10_000)
 		assert.equal((await library.echo({ text })).text, text)

@@ -52,8 +52,10 @@ for (const [name, failures, call] of [
   ["is passed to a failing method", 3, (folder, root) => root.mount("b", folder)],
   ["gets a failed call as an argument", 3, (folder, root) => folder.read({ name: root.remote("b").read() })],
 ]) {
-  withFolders("retry keeps a live that " + name, async ({ root, host }) => {
+  withFolders("retry keeps a live that " + name, async ({ root, host, flush }) => {
     const folder = open(root, "a")
+    // Just after connecting, a live argument is sent as a promise. A node accepts that (web/testdata/page.mjs), but capnweb's server doesn't.
+    await flush()
     await folder.read()
     host.failures = failures
     await retry(() => call(folder, root))
