@@ -1,9 +1,30 @@
 package transport
 
 import (
+	"net"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
+
+// needByteCounts skips the test if TCP_INFO doesn't count bytes, as under qemu-user. It uses sockets of its own, so a bug in SampleLink skips nothing.
+func needByteCounts(t *testing.T) {
+	t.Helper()
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer listener.Close()
+	sender := must(net.Dial("tcp", listener.Addr().String()))
+	defer sender.Close()
+	receiver := must(listener.Accept()).(*net.TCPConn)
+	defer receiver.Close()
+	must(sender.Write([]byte{1}))
+	must(receiver.Read(make([]byte, 1)))
+	file := must(receiver.File())
+	defer file.Close()
+	if must(unix.GetsockoptTCPInfo(int(file.Fd()), unix.IPPROTO_TCP, unix.TCP_INFO)).Bytes_received == 0 {
+		t.Skip("this system's TCP_INFO has no byte counts")
+	}
+}
 
 func isBusy(c *streamConn) bool {
 	is, _ := c.SampleLink()
@@ -12,6 +33,7 @@ func isBusy(c *streamConn) bool {
 
 // TestBusyLink is on the real clock, so it waits for each state, and the test's timeout catches one that never comes.
 func TestBusyLink(t *testing.T) {
+	needByteCounts(t)
 	dialed, accepted := connect(t, listenTLS(t, Config{}), listenTLS(t, Config{}))
 	sender, receiver := dialed.(*streamConn), accepted.(*streamConn)
 	isBusy(sender)
