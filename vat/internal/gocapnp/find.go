@@ -78,7 +78,12 @@ func (a *Adapter) Target(c capnp.Client) graph.Destination {
 	if err, ok := s.Brand().Value.(error); ok { // of capnp.ErrorClient, such as a field of an answer that has failed
 		return &graph.Broken{Err: fault.ExceptionOf(err)}
 	}
-	if a.isForeign(s) {
+	isForeign := a.isForeign(s)
+	// Check this last. If the promise has resolved since the snapshot, the checks above may each have seen a different brand.
+	if s.IsResolved() {
+		return a.Target(c)
+	}
+	if isForeign {
 		return a.follow(c.AddRef(), s.AddRef())
 	}
 	return a.objectOf(s, c)
@@ -118,9 +123,9 @@ func (a *Adapter) fieldOf(s capnp.ClientSnapshot) (field, bool) {
 	return field{c, pathOf(pipelined.Transform())}, c != nil && c.adapter == a
 }
 
-// isForeign reports whether s is a promise that go-capnp keeps without this vat.
+// isForeign reports whether s is a promise that go-capnp keeps without this vat. It may have resolved since the snapshot.
 func (a *Adapter) isForeign(s capnp.ClientSnapshot) bool {
-	if !s.IsPromise() || s.IsResolved() || hookOf(s) != nil {
+	if !s.IsPromise() || hookOf(s) != nil {
 		return false
 	}
 	_, isField := a.fieldOf(s)

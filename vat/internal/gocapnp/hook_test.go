@@ -253,3 +253,18 @@ func TestHookBlocksWhenReleased(t *testing.T) {
 		})
 	}
 }
+
+// TestForeignPromiseResolvesAfterSnapshot checks that awaitForeign follows such a promise to the next one, which may be
+// unresolved. Otherwise later calls could overtake a tail call.
+func TestForeignPromiseResolvesAfterSnapshot(t *testing.T) {
+	v := newWorld(t).vat("alice", capnp.Client{})
+	first, toFirst := capnp.NewPromisedClient(new(capnp.ClientSnapshot))
+	defer first.Release()
+	second, _ := capnp.NewPromisedClient(new(capnp.ClientSnapshot))
+	defer second.Release()
+	s := first.Snapshot()
+	defer s.Release()
+	if toFirst.Fulfill(second); !v.isForeign(s) {
+		t.Error("isForeign() = false for a promise that has resolved to another one")
+	}
+}
