@@ -79,7 +79,7 @@ func (a *Adapter) Target(c capnp.Client) graph.Destination {
 		return &graph.Broken{Err: fault.ExceptionOf(err)}
 	}
 	isForeign := a.isForeign(s)
-	// Check this last. If the promise has resolved since the snapshot, the checks above may each have seen a different brand.
+	// The promise may have resolved during the checks above, which makes their results stale. So test for that last, and retry.
 	if s.IsResolved() {
 		return a.Target(c)
 	}

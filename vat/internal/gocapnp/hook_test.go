@@ -254,8 +254,8 @@ func TestHookBlocksWhenReleased(t *testing.T) {
 	}
 }
 
-// TestForeignPromiseResolvesAfterSnapshot checks that awaitForeign follows such a promise to the next one, which may be
-// unresolved. Otherwise later calls could overtake a tail call.
+// TestForeignPromiseResolvesAfterSnapshot checks that isForeign stays true when a go-capnp promise resolves to another one.
+// awaitForeign relies on that to keep waiting. Otherwise later calls could overtake a tail call.
 func TestForeignPromiseResolvesAfterSnapshot(t *testing.T) {
 	v := newWorld(t).vat("alice", capnp.Client{})
 	first, toFirst := capnp.NewPromisedClient(new(capnp.ClientSnapshot))
