@@ -24,10 +24,11 @@ func TestStopDeliversProxiedBacklog(t *testing.T) {
 		work   time.Duration // for each value
 		closes bool
 	}{
-		"calls":        {"calls", 10 * time.Millisecond, false},
-		"one-way":      {"one-way", 50 * time.Millisecond, false},
-		"closed topic": {"calls", 50 * time.Millisecond, true},
-		"too slow":     {"calls", 300 * time.Millisecond, false},
+		"calls":               {"calls", 10 * time.Millisecond, false},
+		"one-way":             {"one-way", 50 * time.Millisecond, false},
+		"closed topic":        {"calls", 10 * time.Millisecond, true},
+		"too slow":            {"calls", 300 * time.Millisecond, false},
+		"closed and too slow": {"calls", 300 * time.Millisecond, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {
@@ -51,8 +52,8 @@ func TestStopDeliversProxiedBacklog(t *testing.T) {
 				if c.work*values > 10*time.Second {
 					began := time.Now()
 					err, took := s.Node("gateway").Close(), time.Since(began)
+					want := fmt.Sprint(values-received.Load(), " values were dropped") // The delivery that was canceled counts, too.
 					time.Sleep(c.work)
-					want := fmt.Sprint(values-received.Load(), " values were dropped")
 					if err == nil || !strings.Contains(err.Error(), want) || took > 3*time.Second {
 						s.Errorf("Close() = %v after %v, want %q", err, took, want)
 					}
@@ -104,10 +105,6 @@ func TestProxiedMethodWithoutBacklog(t *testing.T) {
 			_ = topic.Subscribe(ctx, func(context.Context, uint32) error { return nil })
 			return rest(ctx)
 		},
-		"long delivery": func(ctx context.Context, topic *vat.Topic[uint32]) error {
-			time.AfterFunc(time.Second, func() { topic.Publish(1) })
-			return topic.Subscribe(ctx, func(ctx context.Context, _ uint32) error { return rest(ctx) })
-		},
 		"throttles the latest value": func(ctx context.Context, topic *vat.Topic[uint32]) error {
 			time.AfterFunc(time.Second, func() { topic.Publish(1) })
 			time.AfterFunc(2*time.Second, func() { topic.Publish(2) })
@@ -150,37 +147,74 @@ func TestProxiedPollDoesntNeedItsHost(t *testing.T) {
 	})
 }
 
-// lagBehind starts a subscription between two clients, and publishes values that take its subscriber 100 ms each.
-func (s stopTest) lagBehind(values int, set ...func(*vatwork.Config)) {
-	var topic vat.Topic[uint32]
-	feed := s.betweenClients(feedOf(&topic, "calls"), set...)
-	s.begin(func(ctx context.Context) error {
-		return feed.Subscribe(ctx, ticker.SubscriberFunc(func(context.Context, uint32) error {
-			time.Sleep(100 * time.Millisecond)
-			return nil
-		}))
+// slowSubscriber counts its values, and takes 100 ms for each.
+func slowSubscriber(received *atomic.Int32) ticker.Subscriber {
+	return ticker.SubscriberFunc(func(context.Context, uint32) error {
+		time.Sleep(100 * time.Millisecond)
+		received.Add(1)
+		return nil
 	})
-	time.Sleep(3 * time.Second)
-	for range values {
-		topic.Publish(0)
-	}
 }
 
-// TestStopReportsBacklogOfLostHost resets the connection to a topic's host while the node in between waits for the backlog.
-func TestStopReportsBacklogOfLostHost(t *testing.T) {
+// TestBacklogBehindTwoProxies stops the first of two nodes that proxy the rest of a closed topic. It gets one second there, too.
+func TestBacklogBehindTwoProxies(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
-		s.lagBehind(50)
-		time.AfterFunc(2*time.Second, func() { s.Reset("worker") })
-		if err := s.Node("gateway").Close(); err == nil || !strings.Contains(err.Error(), "backlog") {
-			s.Errorf("Close() = %v, want an error about the backlog", err)
+		var topic vat.Topic[uint32]
+		var received atomic.Int32
+		name := "feed"
+		s.must(vatwork.Publish(s.Context(), s.Start("host"), name, feedOf(&topic, "calls")))
+		for _, proxy := range []string{"inner", "outer"} {
+			node := s.Start(proxy)
+			view, _, err := vat.Narrow(s.Context(), node.Vat(), vatwork.Find[ticker.Ticker](node, name))
+			s.must(err)
+			s.must(vatwork.Publish(s.Context(), node, proxy, view))
+			name = proxy
 		}
+		feed, err := vatwork.Lookup[ticker.Ticker](s.Context(), s.Start("reader"), name)
+		s.must(err)
+		s.begin(func(ctx context.Context) error { return feed.Subscribe(ctx, slowSubscriber(&received)) })
+		time.Sleep(3 * time.Second)
+		for range 200 {
+			topic.Publish(0)
+		}
+		topic.Close(nil)
+		s.closeWithin(3*time.Second, s.Node("outer"))
+		if n := received.Load(); n < 9 {
+			s.Errorf("the subscriber got %d values, want those of one second", n)
+		}
+	})
+}
+
+// TestIdleSubscriptionDoesntNeedItsHost cuts the host of a forwarded subscription off while the stop waits for other work.
+func TestIdleSubscriptionDoesntNeedItsHost(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		feed := s.betweenClients(feedOf(new(vat.Topic[uint32]), "calls"))
+		s.must(vatwork.Publish(s.Context(), s.Node("gateway"), "jobs", ticker.SubscriberFunc(func(context.Context, uint32) error {
+			time.Sleep(2 * time.Second)
+			return nil
+		})))
+		jobs, err := vatwork.Lookup[ticker.Subscriber](s.Context(), s.Start("user"), "jobs")
+		s.must(err)
+		s.begin(func(ctx context.Context) error { return feed.Subscribe(ctx, slowSubscriber(new(atomic.Int32))) })
+		time.Sleep(4 * time.Second)
+		s.begin(func(ctx context.Context) error { return jobs.Update(ctx, 0) })
+		time.Sleep(50 * time.Millisecond)
+		time.AfterFunc(500*time.Millisecond, func() { s.Partition("worker") })
+		s.closeWithin(7*time.Second, s.Node("gateway"))
+		s.Heal()
 	})
 }
 
 // TestProxiedBacklogAdmitsNoGoroutines lets a goroutine begin a long job while the stop delivers a proxied backlog.
 func TestProxiedBacklogAdmitsNoGoroutines(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
-		s.lagBehind(8, func(c *vatwork.Config) { c.ProxyCalls = true })
+		var topic vat.Topic[uint32]
+		feed := s.betweenClients(feedOf(&topic, "calls"), func(c *vatwork.Config) { c.ProxyCalls = true })
+		s.begin(func(ctx context.Context) error { return feed.Subscribe(ctx, slowSubscriber(new(atomic.Int32))) })
+		time.Sleep(3 * time.Second)
+		for range 8 {
+			topic.Publish(0)
+		}
 		s.must(vatwork.Publish(s.Context(), s.Start("backend"), "jobs", ticker.SubscriberFunc(func(ctx context.Context, _ uint32) error {
 			<-ctx.Done()
 			return nil

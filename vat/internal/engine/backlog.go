@@ -68,7 +68,7 @@ func (e *Engine) Flush(w Work) (isDone bool) {
 func (e *Engine) EndSubscriptions(w Work, flushes bool) (dropped int) {
 	m := w.at.at
 	if m == nil {
-		w.Results.EndSubscriptions()
+		w.Results.EndSubscriptions(flushes)
 		return 0
 	}
 	own := e.drain.backlogs.list(m)

@@ -17,10 +17,12 @@ func (r *Response) IsSubscribed() bool {
 	return q != nil && q.marks&isSubscribed != 0
 }
 
-// EndSubscriptions adds the call of r to Session.Ending, if it IsSubscribed.
-func (r *Response) EndSubscriptions() {
-	if r.IsSubscribed() {
-		r.Place().question.marks |= isEnding
+// EndSubscriptions adds the call of r, which IsSubscribed, to Session.Ending. If flushes is true, it also joins Session.EndingPassed.
+func (r *Response) EndSubscriptions(flushes bool) {
+	q := r.Place().question
+	q.marks |= isEnding
+	if flushes {
+		q.marks |= isPassed
 	}
 }
 

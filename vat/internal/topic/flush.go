@@ -13,40 +13,37 @@ var errPassedThroughStop = exc.New(exc.Disconnected, "", "the node is stopping")
 type backlog[T any] struct {
 	topic      *Topic[T]
 	subscriber *subscriber
-	flushedAt  time.Time // of the first call of Flush
+	flushedAt  time.Time // when the stop first asked for the backlog
 	end        int64     // of the log at that time
 }
 
-func (b *backlog[T]) Flush() (isDone bool) {
-	t, s := b.topic, b.subscriber
-	t.mu.Lock()
-	defer t.mu.Unlock()
+// leftLocked is like Topic.undelivered, for the backlog. It is negative if the subscriber has taken later values, too.
+func (b *backlog[T]) leftLocked() int {
 	if b.flushedAt.IsZero() {
-		b.end, b.flushedAt = t.log.end(), time.Now()
+		b.end, b.flushedAt = b.topic.log.end(), time.Now()
 	}
-	inFlight := s.streaming
-	if !s.isIdle {
-		inFlight++
+	return b.subscriber.undeliveredBefore(b.end)
+}
+
+func (b *backlog[T]) Flush() (isDone bool) {
+	b.topic.mu.Lock()
+	defer b.topic.mu.Unlock()
+	left := b.leftLocked()
+	if sender := b.subscriber.sender; sender != nil {
+		left += sender.pending()
 	}
-	if s.sender != nil {
-		inFlight += s.sender.pending()
-	}
-	return s.next-int64(inFlight) >= b.end
+	return left <= 0
 }
 
 func (b *backlog[T]) End(flushes bool) (dropped int) {
-	isBehind := flushes && !b.Flush()
 	t, s := b.topic, b.subscriber
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.isClosed || s.isLeaving || s.isRemoved {
-		return 0
+	if flushes && !s.skips {
+		dropped = max(b.leftLocked(), 0)
 	}
-	if isBehind && !s.skips {
-		if time.Since(b.flushedAt) < FlushTime {
-			return 0
-		}
-		dropped = max(int(b.end-s.next)+s.streaming, 0)
+	if s.isLeaving || s.isRemoved || dropped == 0 && t.isClosed || dropped > 0 && time.Since(b.flushedAt) < FlushTime {
+		return 0
 	}
 	s.drop(errPassedThroughStop)
 	t.removeLocked(s)

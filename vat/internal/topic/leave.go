@@ -70,10 +70,14 @@ func (t *Topic[T]) progress(s *subscriber) (p topicProgress) {
 func (t *Topic[T]) undelivered(s *subscriber) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return s.undeliveredBefore(s.last)
+}
+
+func (s *subscriber) undeliveredBefore(end int64) int {
 	if s.isRemoved || s.isDone {
 		return 0
 	}
-	n := int(s.last-s.next) + s.streaming
+	n := int(end-s.next) + s.streaming
 	if !s.isIdle {
 		n++
 	}
