@@ -126,10 +126,10 @@ func TestBenchAnswers(t *testing.T) {
 		{"sweep, bounded", "--sweep --callers 20", modelCluster{}, []string{"at least 250 handoffs per second, with 20 callers"}},
 		{"sweep, bounded by memory", "--sweep --size 1048576", modelCluster{}, []string{"ended at 32 callers"}},
 		{"sweep, rerouting limit", "--sweep", modelCluster{limitAt: 16}, []string{
-			"Capacity: 100 handoffs per second, with 8 callers", "16 callers doesn't count: bob reached Limits.Provisions.",
+			"Capacity: at least 100 handoffs per second, with 8 callers", "16 callers doesn't count: bob reached Limits.Provisions.",
 		}},
 		{"sweep, refusing limit", "--sweep", modelCluster{failAt: 128, err: overloaded}, []string{
-			"Capacity: 800 handoffs", "A limit of the runtime ended", "Limits.Calls allows 100", "!error",
+			"Capacity: at least 800 handoffs", "A limit of the runtime ended", "Limits.Calls allows 100", "!error",
 		}},
 		{"sweep, limit at once", "--sweep", modelCluster{limitAt: 1}, []string{"!Capacity", "error: A limit of the runtime"}},
 		{"sweep, lost node", "--sweep", modelCluster{failAt: 8, err: lost}, []string{

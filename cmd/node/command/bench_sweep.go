@@ -28,7 +28,7 @@ func (b *handoffBench) measureCapacity(ctx context.Context) (string, error) {
 	b.lead(best)
 	b.CapacityCallers = best.Callers
 	what := "Capacity:"
-	if b.SweepEndedBy == "callers" || err != nil {
+	if b.SweepEndedBy != "throughput" {
 		what = "Capacity: at least"
 	}
 	return fmt.Sprintf("\n%s %s handoffs per second, with %s: p50 %s, p99 %s\n%s%s\n", what, perSecond(best.Rate),

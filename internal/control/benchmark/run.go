@@ -74,6 +74,10 @@ func (r *run) Measure(ctx context.Context, op Operation, callers uint16, nanosec
 		return Result{}, fmt.Errorf("want at most %d bytes in flight, %d calls, and a rate of %d", MaxBytes, MaxCalls, MaxRate)
 	}
 	vat.Go(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	lost := vat.Watch(ctx, r.vat, r.direct) // Without calls, no operation would notice a lost host.
+	go func() { cancel(<-lost) }()
 	payload := make([]byte, size)
 	return repeat(ctx, int(callers), time.Duration(nanoseconds), int64(rate), func(ctx context.Context) error {
 		return r.do(ctx, op, int(calls), payload)

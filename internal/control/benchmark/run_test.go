@@ -1,8 +1,14 @@
 package benchmark
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/vatwork/vatwork/vat"
 )
 
 // TestBounds expects a node to check the bounds itself, before it allocates or calls anything.
@@ -34,3 +40,30 @@ func TestOnlyMembersGetUsage(t *testing.T) {
 		t.Errorf("Usage() = %+v, %v", u, err)
 	}
 }
+
+// TestLostHostEndsRow loses the host's object during a row whose references are never called.
+func TestLostHostEndsRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v, err := vat.New(vat.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer v.Close()
+		target, err := vat.Spawn[Target](v, TargetMethods, func() TargetServer { return echo{} })
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &run{vat: v, direct: target, broker: NewBroker(&broker{vat: v, targets: make([]Target, stock)})}
+		defer r.Shutdown()
+		lost := errors.New("the host is lost")
+		time.AfterFunc(time.Second, func() { _ = vat.Stop(context.Background(), v, target, lost) })
+		got, err := r.Measure(t.Context(), OperationHandoff, 1, uint64(MaxDuration), 0, 0, 10)
+		if err == nil || !strings.Contains(err.Error(), lost.Error()) {
+			t.Errorf("Measure() = %+v, %v", got, err)
+		}
+	})
+}
+
+type echo struct{}
+
+func (echo) Echo(_ context.Context, payload []byte) ([]byte, error) { return payload, nil }
