@@ -35,7 +35,7 @@ type Limits struct {
 
 	// In the vat, at a time.
 	Sessions   int // sessions; beyond: overloaded, and Abort for a peer that connects. 16,384
-	Provisions int // capabilities and results that one introducer keeps here for others; beyond: calls are proxied. 16,384
+	Provisions int // capabilities and results that one introducer keeps here for others, a quarter for each recipient; beyond: calls are proxied. 16,384
 	Parked     int // one peer's Accepts and unexpected ThirdPartyAnswers that arrived before their provision; beyond: overloaded. 1,024
 	TwoParty   int // peers connected through ServeTwoParty, over all listeners; beyond: a new peer replaces a silent one, or gets an Abort. 1,024
 
