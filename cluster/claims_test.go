@@ -224,6 +224,7 @@ func TestRivalMeetsNewMember(t *testing.T) {
 // TestMergedNames merges two clusters that both have a bob. Each member keeps the bob that it knows, and lists the
 // other one as refused until he has another name.
 func TestMergedNames(t *testing.T) {
+	longtests.Extra(t)
 	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
 		node := func(key, name string, join ...string) *testNode {
 			cfg, p := configOf(name), newTestIdentity(key)

@@ -7,12 +7,14 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/sim"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 )
 
 // A node restarts on its old address, and joins through a member that has restarted too, and so has forgotten its
 // incarnation number. A third member, whose memberlist ignores the low number, must not wait for the next full exchange.
 func TestRestartThroughRestartedMember(t *testing.T) {
+	longtests.Extra(t)
 	for seed := range uint64(5) {
 		sim.Run(t, seed, func(t *testing.T, w *sim.World) {
 			start := func(name, address string, join ...string) *cluster.Node {

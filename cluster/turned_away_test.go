@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/sim"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 func startWithSeeds(t *testing.T, name string, change func(*Config), seeds ...string) *testNode {
@@ -29,6 +30,7 @@ func wantAccepted(t *testing.T, want bool, nodes ...*testNode) {
 
 // A rollout adds two misconfigured nodes, which accept each other, to a cluster of two.
 func TestMisconfiguredNodesAreNotAccepted(t *testing.T) {
+	longtests.Extra(t)
 	for name, mistake := range map[string]func(*Config){
 		"key":     func(c *Config) { c.Keys = [][]byte{make([]byte, 24)} },
 		"no key":  func(c *Config) { c.Keys, c.Open = nil, true },

@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -268,6 +269,7 @@ func TestConcurrentClose(t *testing.T) {
 
 // Simulations share no timers or channels with each other, or with nodes in real time.
 func TestBesideOtherTests(t *testing.T) {
+	longtests.Extra(t)
 	use := func(t *testing.T, nodes *nodetest.Cluster) {
 		host, front := nodes.Start("host"), nodes.Start("front")
 		_, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, roomKind)
@@ -291,6 +293,7 @@ func TestBesideOtherTests(t *testing.T) {
 
 // The test can end while Chaos is restarting nodes.
 func TestEndDuringChaos(t *testing.T) {
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		sim.Deploy("a", publishName)
 		sim.Deploy("b", publishName)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
@@ -16,6 +17,7 @@ import (
 // TestCutOffNodeLeavesShard cuts a node off from its peers, but not from the database. Its shard must serve the majority within the bounds
 // of docs/durable-objects.md, even if a reminder there waits for an object on the other side.
 func TestCutOffNodeLeavesShard(t *testing.T) {
+	longtests.Extra(t)
 	for state, limit := range map[string]time.Duration{"idle": 15 * time.Second, "busy": 25 * time.Second} {
 		t.Run(state, func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {

@@ -70,6 +70,7 @@ func (s *stage) entries() (all string) {
 // TestKeysOfEmptyObjects lists objects that never set a recipe while they have entries or reminders, and no longer.
 func TestKeysOfEmptyObjects(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	onStage(t, ServeOptions{}, 0, func(s *stage) {
 		s.scripts["ring"] = func(context.Context) error { return nil }
 		write := func(key string, change Change) {

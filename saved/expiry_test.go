@@ -123,6 +123,7 @@ func TestExpiryAfterDowntime(t *testing.T) {
 // TestExpiryWithFrequentRestarts runs a host for only 90 seconds at a time: back to back, and once a day. A shard that moves
 // is in the same position, because its next owner has only the store, too.
 func TestExpiryWithFrequentRestarts(t *testing.T) {
+	longtests.Extra(t)
 	for downtime, runs := range map[time.Duration]int{0: 9, 24 * time.Hour: 2} {
 		atKiosk(t, hourly, false, func(x *kiosk) {
 			x.wantSay("key", "hello", 1)

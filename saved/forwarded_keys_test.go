@@ -78,6 +78,7 @@ func TestKeyFromAnotherObject(t *testing.T) {
 
 // TestKeyThroughSeveralObjects tells customers apart wherever they are in a chain of tail calls.
 func TestKeyThroughSeveralObjects(t *testing.T) {
+	longtests.Extra(t)
 	atVenue(t, ServeOptions{}, func(v *venue) {
 		v.forwardWith(vat.Tail)
 		long := strings.Repeat("ping pong ", 300)

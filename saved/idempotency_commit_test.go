@@ -19,6 +19,7 @@ import (
 // uses enough keys to outgrow the shard's filter, and then repeats them all, before and after a restart.
 func TestKeysKeepGroupCommit(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		sim.Deploy("host", func(ctx context.Context, node *vatwork.Node) error {
 			open := func(_ context.Context, b bankapi.Balance) (bankapi.AccountServer, error) { return &till{b}, nil }

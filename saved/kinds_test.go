@@ -17,6 +17,7 @@ import (
 // stops. A node with a third kind in place of one of them is refused.
 func TestFewerKinds(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	runSim(t, 1, func(t *testing.T, s *sim) {
 		defer s.end()
 		s.join()
@@ -58,6 +59,7 @@ func TestFewerKinds(t *testing.T) {
 // TestLookupWhileMoving looks objects up while nodes join and stop.
 func TestLookupWhileMoving(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	runSim(t, 1, func(t *testing.T, s *sim) {
 		defer s.end()
 		s.join()

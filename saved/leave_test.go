@@ -25,6 +25,7 @@ func (x *simRoom) ring(ctx context.Context, next string) (uint32, error) {
 // and so cannot move yet. No call fails, and the node stops soon.
 func TestLeaveDuringCircle(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	name := func(i int) string { return fmt.Sprintf("ring other%d/ring key%d/hello", i, i) }
 	runSim(t, 1, func(t *testing.T, s *sim) {
 		for range 2 {

@@ -212,6 +212,7 @@ func (s *filedStore) restore(file *bytes.Reader) {
 // TestMessagesAndRestores restores the stores of a sender and a receiver, together and alone.
 func TestMessagesAndRestores(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		var isOpen atomic.Bool
 		p := newPost(t, sim, scripts{"add": func(ctx context.Context, w *wallet) error {

@@ -296,6 +296,7 @@ func limitMemory(t *testing.T, bytes int) {
 // don't hold up others. In the end, each pair's messages arrive in order.
 func TestBacklogBeyondMemory(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	limitMemory(t, 64<<10)
 	senders, receivers := longtests.Pick(8, 40), 30
 	atPost(t, func(p *post) {

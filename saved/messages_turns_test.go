@@ -68,6 +68,7 @@ func hangUntil(over context.Context, runs *atomic.Int64) func(context.Context, *
 // TestBackgroundLeavesRoomForCalls lets reminders, and messages from three nodes, hang at more objects than may be active.
 func TestBackgroundLeavesRoomForCalls(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		over, end := context.WithCancel(t.Context())
 		defer end()

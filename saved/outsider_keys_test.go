@@ -252,6 +252,7 @@ func TestWhoIsAnOutsider(t *testing.T) {
 
 // TestOutsidersKeyDelaysNobody lets a guest's method write, call Go and wait. Other callers don't wait with it.
 func TestOutsidersKeyDelaysNobody(t *testing.T) {
+	longtests.Extra(t)
 	atBothVenues(t, ServeOptions{}, func(v *venue) {
 		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
 			err := b.count(ctx)
@@ -333,6 +334,7 @@ func TestOutsidersKeyTravelsQualified(t *testing.T) {
 
 // TestOutsidersKeyDropsNoSubscriber lets a guest's methods publish values while their writes are held.
 func TestOutsidersKeyDropsNoSubscriber(t *testing.T) {
+	longtests.Extra(t)
 	for name, tt := range map[string]struct {
 		backlog, calls, values int
 		stops                  bool

@@ -88,6 +88,7 @@ func TestOutsidersKeyIsNeverIgnored(t *testing.T) {
 // TestOutsidersGetHalfOfTheKeys lets a guest use new keys until it is refused. Its retries and members' keys still work.
 // A restart gives no more room, but time does.
 func TestOutsidersGetHalfOfTheKeys(t *testing.T) {
+	longtests.Extra(t)
 	const age = 30 * time.Second
 	atVenue(t, ServeOptions{IdempotencyCount: 10, IdempotencyAge: age, Idle: 10 * time.Second}, func(v *venue) {
 		v.say = func(ctx context.Context, b *booth, _ string) (uint32, error) {

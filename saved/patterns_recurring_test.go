@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/userapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
@@ -78,6 +79,7 @@ func TestRecurringJob(t *testing.T) {
 // TestRecurringJobIsMoved moves the job while it fails, in an outage of two hours. It keeps to its new schedule.
 // TestLatestReminderCounts has the programs that rule out protecting the new time from the job's own write.
 func TestRecurringJobIsMoved(t *testing.T) {
+	longtests.Extra(t)
 	const h, day = time.Hour, 24 * time.Hour
 	for _, to := range []time.Duration{9 * h, h, -h} {
 		var first time.Time

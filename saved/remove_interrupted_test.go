@@ -161,6 +161,7 @@ func TestInterruptedRemoval(t *testing.T) {
 
 // TestCreateDuringRemoval uses a key again while the node deletes the entries of its last object.
 func TestCreateDuringRemoval(t *testing.T) {
+	longtests.Extra(t)
 	atRemovalSite(t, func(s removalSite) {
 		s.interrupt("a", false)
 		s.sim.Restart("host")
@@ -185,6 +186,7 @@ func TestCreateDuringRemoval(t *testing.T) {
 // TestScanForMarks restarts a node with a large shard. It scans that at most once a day, and finishes its own removals sooner.
 func TestScanForMarks(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	atRemovalSite(t, func(s removalSite) {
 		var neighbors []Entry
 		for i := range 2 * storage.PageSize {

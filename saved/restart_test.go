@@ -171,6 +171,7 @@ func TestUnservedKindIsFinal(t *testing.T) {
 
 // TestKeysAfterScaleDown lists keys at a node that still remembers a former owner of half of the shards.
 func TestKeysAfterScaleDown(t *testing.T) {
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		serve := servingScripts(sim, func(ctx context.Context, _ string) error {
 			return saved.Write(ctx, saved.Recipe(walletapi.Funds{Cents: 1}))

@@ -98,6 +98,7 @@ func (oldHost) Events(context.Context, string, string, []storeapi.Position) ([]s
 // TestFollowDuringUpdate has followers wait for a node without feeds, until a new node has taken its place.
 func TestFollowDuringUpdate(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	runSim(t, 1, func(t *testing.T, s *sim) {
 		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return oldHost{h} }
 		s.join()
@@ -166,6 +167,7 @@ func (h farHost) Owners(ctx context.Context, seen uint64) ([]string, []uint16, u
 
 // TestFollowBesideCutOff has a follower whose nearest node has lost the database, and its slots with it. The follower gets the events of the other node.
 func TestFollowBesideCutOff(t *testing.T) {
+	longtests.Extra(t)
 	runSim(t, 1, func(t *testing.T, s *sim) {
 		s.join()
 		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return farHost{h} }

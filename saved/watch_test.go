@@ -176,6 +176,7 @@ func TestStopAndRestartAcceptSelf(t *testing.T) {
 // and when its place is needed.
 func TestCallbacksDontKeepActive(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	for _, callsGo := range []bool{false, true} {
 		nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
 			node, ended := nodes.Start("host"), make(chan string, 2)

@@ -147,6 +147,7 @@ func after(d time.Duration) func() func(context.Context) error {
 // TestStorm connects a crowd whose admissions are slow. It has to get in at about their pace.
 func TestStorm(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	const ms, second = time.Millisecond, time.Second
 	for _, tt := range []struct {
 		name          string

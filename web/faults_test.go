@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/web"
 	"github.com/vatwork/vatwork/web/internal/libraryapi"
@@ -223,6 +224,7 @@ func TestEndedStream(t *testing.T) {
 
 // TestLongResult returns a text that is longer than the client takes. Only that call fails.
 func TestLongResult(t *testing.T) {
+	longtests.Extra(t)
 	p := connect(t, serve(t, newLibrary(), web.Options{Limits: web.Limits{MessageBytes: 40 << 20, Bytes: 200 << 20}}))
 	p.send(`["push",["pipeline",0,["open"],["`+strings.Repeat("x", 32<<20-10)+`"]]]`, `["push",["pipeline",1,["title"],[]]]`, `["pull",2]`)
 	if got := p.receive(); !strings.Contains(got, "the value has more than 31 MiB of JSON") {

@@ -237,6 +237,7 @@ func TestTotalLargestPay(t *testing.T) {
 // TestTotalUnawaited has tabs that write open().title() many times, and then idle. That leaves room for others, and each tab keeps its
 // connection and its live references.
 func TestTotalUnawaited(t *testing.T) {
+	longtests.Extra(t)
 	withSite(t, web.Limits{TotalBytes: 1 << 20}, func(t *testing.T, s *site) {
 		const first, forgotten, pinned, reused = 1, 101, 201, 204
 		var tabs []peer

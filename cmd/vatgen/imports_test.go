@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 const segment = "@0xb329c2347609f1d2;\nstruct Segment { number @0 :UInt32; }\n"
@@ -47,6 +49,7 @@ func TestImportFolders(t *testing.T) {
 
 // TestFoldersOfOthers writes code for schemas that belong to no Go module, and for one of another module.
 func TestFoldersOfOthers(t *testing.T) {
+	longtests.Extra(t)
 	dir := newModule(t, map[string]string{"a/a.capnp": "@0xb329c2347609f1d5;\nstruct A { s @0 :import \"/brain/segment.capnp\".Segment; }\n"})
 	others := t.TempDir()
 	writeFiles(t, others, map[string]string{"brain/segment.capnp": segment})

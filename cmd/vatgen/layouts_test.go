@@ -135,6 +135,7 @@ func TestWorkspace(t *testing.T) {
 
 // TestLongChains counts the allocations for structs that contain each other. They must not grow much faster than the schema.
 func TestLongChains(t *testing.T) {
+	longtests.Extra(t)
 	shapes := map[string]string{
 		"values":   "struct S%d { inner @0 :S%d; }\n",
 		"unions":   "struct S%d { union { inner @0 :S%d; none @1 :Void; } }\n",

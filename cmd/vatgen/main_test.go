@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 const greeter = `@0xb329c2347609f1e7;
@@ -110,6 +112,7 @@ func TestSchemasOfOthers(t *testing.T) {
 
 // TestImportsOfImports imports a schema that imports a schema of another module.
 func TestImportsOfImports(t *testing.T) {
+	longtests.Extra(t)
 	dir := newModule(t, map[string]string{
 		"a/a.capnp": "@0xb329c2347609f1e1;\nstruct A { b @0 :import \"/b/b.capnp\".B; }\n",
 		"b/b.capnp": "@0xb329c2347609f1e2;\nstruct B { g @0 :import \"/github.com/vatwork/vatwork/examples/hello/greeting/greeting.capnp\".Greeter; }\n",

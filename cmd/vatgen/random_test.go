@@ -30,6 +30,7 @@ var impossible = regexp.MustCompile(`inherits another method|twice, with differe
 // TestRandomProjects generates random schemas, names and folders, runs vatgen on them in a random order, and compiles the result.
 func TestRandomProjects(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	count, refused := cmp.Or(*seeds, longtests.Pick[uint64](10, 1000)), uint64(0)
 	words := wordsOfGeneratedCode(t)
 	for first := *firstSeed; first < *firstSeed+count; first += 25 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // A shop is a Git repository with a module, whose branch main has no schemas at first.
@@ -44,6 +45,7 @@ func (s shop) submodule() {
 
 // TestAgainstInRepositories compares schemas in repositories of many shapes. No breaking change may pass.
 func TestAgainstInRepositories(t *testing.T) {
+	longtests.Extra(t)
 	const order, found = "@0xb329c2347609f1e1;\nstruct Order { by @0 :import \"/common/person.capnp\".Person; }\n", "Person.name is Int8, was Text"
 	committed := func(s shop, name string) {
 		s.write(name, person)

@@ -71,6 +71,7 @@ func TestAPI(t *testing.T) {
 // TestChaos repeats each request until it is answered, while nodes and the database fail. The accounts and the ledger
 // count each one once.
 func TestChaos(t *testing.T) {
+	longtests.Extra(t)
 	longtests.QuickSeeds(t, 2)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		deploy(sim, release2)

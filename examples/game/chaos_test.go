@@ -15,6 +15,7 @@ import (
 // TestChaos has each player race to the goal alone, while nodes crash and the network fails. Players who lose their
 // seat ask the lobby again. No move counts twice, and everybody wins in the end.
 func TestChaos(t *testing.T) {
+	longtests.Extra(t)
 	longtests.QuickSeeds(t, 2)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		for _, name := range []string{"one", "two"} {

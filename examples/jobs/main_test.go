@@ -14,6 +14,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/jobs/jobapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/transport"
@@ -117,6 +118,7 @@ func TestStreamNeedsNoHost(t *testing.T) {
 
 // The job loses its memory again and again, and each time the owner's connections break, too.
 func TestStreamResumesAtTheSameWorker(t *testing.T) {
+	longtests.Extra(t)
 	simulate(t, 20*time.Second, func(t *testing.T, w world) {
 		worker, owner := w.worker(), listen(t, jobapi.Viewer(w.job))
 		for _, host := range []string{"a", "b", "a", "b", "a", "b"} {

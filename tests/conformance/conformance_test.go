@@ -41,8 +41,13 @@ func TestGuarantees(t *testing.T) {
 	if *updateFlag {
 		t.Cleanup(func() { known.update(cover(3), failed).write(t) })
 	}
-	inParallel(selectCells(t, known), func(cell set) {
+	cells := selectCells(t, known)
+	quick := eachValueOnce(cells)
+	inParallel(cells, func(cell set) {
 		t.Run(strings.ReplaceAll(cell.String(), " ", ","), func(t *testing.T) {
+			if !isSelecting() && !slices.Contains(quick, cell) {
+				longtests.Extra(t)
+			}
 			defer func() {
 				if t.Failed() {
 					t.Logf("To run this cell alone:\n    go test ./tests/conformance -run TestGuarantees -cells '%v'", cell)
@@ -69,6 +74,7 @@ func TestGuarantees(t *testing.T) {
 // TestCanceledLookupsDontProlongStop runs a cell that no pair covers. Its client gives up lookups while a node is asking
 // the name's holder, which then waits for the release of the results. Most schedules have such a lookup.
 func TestCanceledLookupsDontProlongStop(t *testing.T) {
+	longtests.Extra(t)
 	for range attempts {
 		simulate(t, kept|pool|balanced|fresh|message|do|client|instrumented|slow|allStop, false)
 	}
@@ -78,6 +84,7 @@ func TestCanceledLookupsDontProlongStop(t *testing.T) {
 // second. Agreeing that all are idle takes several rounds, which must not wait that long.
 func TestJointStopEndsWithItsWork(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	for range longtests.Pick(2, 2*attempts) {
 		simulate(t, kept|actor|balanced|held|call|method|remote|instrumented|longGrace|lengthy|allStop, false)
 	}
@@ -138,6 +145,19 @@ func inParallel(cells []set, run func(set)) {
 	_ = running.Wait()
 }
 
+// isSelecting reports whether a flag selects the cells.
+func isSelecting() bool { return *pairsFlag || *listedFlag || *everyFlag || *cellsFlag != "" }
+
+// eachValueOnce returns the cells that have a value that no earlier cell has.
+func eachValueOnce(cells []set) []set {
+	var seen set
+	return slices.DeleteFunc(slices.Clone(cells), func(cell set) bool {
+		isCovered := cell&^seen == 0
+		seen |= cell
+		return isCovered
+	})
+}
+
 func selectCells(t *testing.T, known list) []set {
 	pattern, err := parsePattern(*cellsFlag)
 	if err != nil {
@@ -148,15 +168,10 @@ func selectCells(t *testing.T, known list) []set {
 		t.Fatal("-cells: the cell is excluded, because ", exclusion(pattern))
 	} else if isCell || *everyFlag {
 		cells = product(pattern)
-	} else if !longtests.Enabled() && !*pairsFlag && !*listedFlag && *cellsFlag == "" {
+	} else if !longtests.Enabled() && !isSelecting() {
 		cells = thin(cover(2))
-		if testing.Short() { // Each value once, instead of each pair.
-			var seen set
-			cells = slices.DeleteFunc(cells, func(cell set) bool {
-				isCovered := cell&^seen == 0
-				seen |= cell
-				return isCovered
-			})
+		if testing.Short() {
+			cells = eachValueOnce(cells)
 		}
 	} else {
 		cells = slices.DeleteFunc(cover(longtests.Pick(2, 3)), func(cell set) bool { return !pattern.matches(cell) })

@@ -112,6 +112,7 @@ func TestCalls(t *testing.T) {
 		{"proxied", lax.Vat(), vat.FromClient[Tree](lax.Vat(), must(lax.Vat().DialTwoParty(ctx, "tcp", serveTwoParty(t, host, "lax"))))},
 	} {
 		t.Run(way.name, func(t *testing.T) {
+			longtests.Half(t, i, 0)
 			raw := vat.ToClient(way.from, way.to)
 			defer raw.Release()
 			for n, p := range callPlans(rand.New(rand.NewPCG(1, uint64(i)))) {

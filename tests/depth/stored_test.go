@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/archive"
@@ -151,6 +152,7 @@ func TestRawStates(t *testing.T) {
 
 // TestCeiling checks that Marshal and Unmarshal agree on the deepest value, which is larger than any state.
 func TestCeiling(t *testing.T) {
+	longtests.Extra(t)
 	data, err := ref.Marshal(chain(ceiling))
 	if err != nil || len(data) <= saved.MaxRecipeBytes {
 		t.Fatalf("Marshal returned %d bytes, %v", len(data), err)

@@ -45,6 +45,9 @@ func TestCutLink(t *testing.T) {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s,%s,%s,%v,%s", s.caller, s.host, s.way, s.isConnected, u.name), func(t *testing.T) {
+				if i%5 != 0 { // That leaves each pair of roles, and each kind of cut.
+					longtests.Extra(t)
+				}
 				t.Parallel()
 				simulate(t, func(t *testing.T, w *world) {
 					alice, carol := w.start("alice", s.caller), w.start("carol", s.host)

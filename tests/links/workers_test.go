@@ -74,6 +74,7 @@ func TestCrowdLeavesRoomAtWorker(t *testing.T) {
 // TestEachCallerHasOwnLimits lets one user exceed Limits.CallBytes at a worker, through the tail calls of a node.
 func TestEachCallerHasOwnLimits(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	for _, r := range []role{listener, client} {
 		t.Run(string(r), func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *world) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
@@ -72,6 +73,7 @@ func TestRoomLeavesFirst(t *testing.T) {
 
 // TestFormerGuests checks that guests who have left cost nothing when the remaining one subscribes again.
 func TestFormerGuests(t *testing.T) {
+	longtests.Extra(t)
 	inRoom(t, func(r *room) {
 		for i := range guests {
 			_, client := r.dial(1 + i)
@@ -85,6 +87,7 @@ func TestFormerGuests(t *testing.T) {
 
 // TestIdleGuestsAreAskedRarely stops a node that waits half a second for another one, and so surveys its work about 80 times.
 func TestIdleGuestsAreAskedRarely(t *testing.T) {
+	longtests.Extra(t)
 	inRoom(t, func(r *room) {
 		r.invite(guests)
 		r.check(vatwork.Publish(r.Context(), r.sim.Start("other"), "slow", api.NewReceiver(subscriber{})))
@@ -96,6 +99,7 @@ func TestIdleGuestsAreAskedRarely(t *testing.T) {
 
 // TestNoInquiries moves guests whose markers wait for a slow database. They don't ask what delays those.
 func TestNoInquiries(t *testing.T) {
+	longtests.Extra(t)
 	inRoom(t, func(r *room) {
 		r.invite(guests)
 		r.host.Load().BeforeStop(func(context.Context) { time.Sleep(500 * time.Millisecond) })

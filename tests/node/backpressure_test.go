@@ -167,6 +167,7 @@ func TestCrowdedLinkServesHealthyReceiver(t *testing.T) {
 // link holds from 8,000 to 17,000 jobs. With one, it holds about 16,000.
 func TestCycleOnCrowdedLink(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for jobs, mayFail := range map[int]bool{12000: false, 40000: true} {
 		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {

@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 )
@@ -16,6 +17,7 @@ import (
 // TestBalancedSenderSeesProgress lets a method send to members that have 16 seconds of another node's messages to run first. It
 // fails only if all of them are stuck.
 func TestBalancedSenderSeesProgress(t *testing.T) {
+	longtests.Extra(t)
 	const slow, stuck = 20 * time.Millisecond, time.Hour
 	for name, members := range map[string][]time.Duration{"slow": {slow}, "one is stuck": {stuck, slow}, "all are stuck": {stuck, stuck}} {
 		t.Run(name, func(t *testing.T) {

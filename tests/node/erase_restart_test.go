@@ -148,6 +148,7 @@ func TestEraseBeforeOpen(t *testing.T) {
 
 // TestEraseAfterRetiringStore restarts all nodes without a store, again and again. Erase works again after names.Hold.
 func TestEraseAfterRetiringStore(t *testing.T) {
+	longtests.Extra(t)
 	simulateErasure(t, "links", func(x *erasure) {
 		x.stopStore()
 		x.links = x.sim.Start("links")

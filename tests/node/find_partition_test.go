@@ -19,6 +19,7 @@ import (
 
 func TestMembersAgreeAfterAPartition(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	for name, c := range map[string]struct {
 		skew                       time.Duration // of the second publisher
 		firstStops, secondRestarts bool
@@ -61,6 +62,7 @@ func TestMembersAgreeAfterAPartition(t *testing.T) {
 
 // The silent node is also the one that the client asks for names.
 func TestClientLeavesASilentMember(t *testing.T) {
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		ctx, active, standby := t.Context(), sim.Start("active"), sim.Start("standby")
 		sim.Start("third")

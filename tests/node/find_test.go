@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -58,6 +59,7 @@ func TestReferenceFollowsItsName(t *testing.T) {
 }
 
 func TestReferenceLeavesTheLoserOfAPartition(t *testing.T) {
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		first, second := sim.Start("first"), sim.Start("second")
 		held := vatwork.Find[greeting.Greeter](sim.Start("client"), "ledger")
@@ -121,6 +123,7 @@ func TestSubscriptionEndsAtFormerObject(t *testing.T) {
 
 // Clients move to a member that joins, but the earlier member still serves its subscribers.
 func TestRebalancingKeepsSubscriptions(t *testing.T) {
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		var topic, other vat.Topic[uint32]
 		check(t, vatwork.Publish(t.Context(), sim.Start("a"), "prices", offer(&topic), vatwork.InGroup()))

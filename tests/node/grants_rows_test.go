@@ -135,6 +135,7 @@ func TestExpiredGrantsAreDeleted(t *testing.T) {
 // TestDerivedLinksAreBounded lets holders derive links at once until they are refused, while a method has the object's turn.
 func TestDerivedLinksAreBounded(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	inArchive(t, func(x *archive) {
 		ctx, bob := x.Context(), x.live(x.grant("bob"))
 		var made atomic.Int32

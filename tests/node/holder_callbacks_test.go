@@ -65,6 +65,7 @@ func linkToSeat(t *testing.T, sim *nodetest.Simulation, hosts []*vatwork.Node, b
 
 // TestStopWithMessagesForHolder stops a node that has sent messages to a holder's callback. It fails if and only if some are lost.
 func TestStopWithMessagesForHolder(t *testing.T) {
+	longtests.Extra(t)
 	for _, each := range []time.Duration{time.Millisecond, 100 * time.Millisecond} {
 		t.Run(each.String(), func(t *testing.T) {
 			simulateLinks(t, func(t *testing.T, sim *nodetest.Simulation, open openIssuer) {
@@ -123,6 +124,7 @@ func TestStopWithHealthyHolder(t *testing.T) {
 // TestRevokeWithLostHolder revokes a link whose object has tail-called an outsider, which is then lost. The revocation waits for
 // that outsider only if it isn't the holder.
 func TestRevokeWithLostHolder(t *testing.T) {
+	longtests.Extra(t)
 	for _, lost := range []string{"holder", "holder behind a gateway", "holder behind a firewall", "worker"} {
 		t.Run(lost, func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
@@ -61,6 +62,7 @@ func TestLogHasWholeStacks(t *testing.T) {
 
 // TestLogCutsCallersText lets a long text reach the log in the ways that a caller can cause.
 func TestLogCutsCallersText(t *testing.T) {
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		ctx, log, long := t.Context(), new(logBuffer), strings.Repeat("x", 100_000)
 		node := sim.Start("a", log.use)

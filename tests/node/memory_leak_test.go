@@ -32,6 +32,7 @@ func (f *forwarder) Greet(ctx context.Context, name string) (string, error) {
 // TestClosedNodesAreFreed checks that a closed node is garbage collected even if the program never released its
 // references. References have finalizers, so a cycle through one would leak the node.
 func TestClosedNodesAreFreed(t *testing.T) {
+	longtests.Extra(t)
 	// Each case leaves references unreleased, and returns a Greeter whose calls reach the published "greeter".
 	uses := map[string]func(*vatwork.Node) (greeting.Greeter, error){
 		"Find": func(n *vatwork.Node) (greeting.Greeter, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/vat"
@@ -117,6 +118,7 @@ func (x *lobby) wantOpen(ctx context.Context, subscribe outsider) {
 
 // TestOutsiderLeaksCalls lets one outsider subscribe without end through a gateway. The host refuses only that one.
 func TestOutsiderLeaksCalls(t *testing.T) {
+	longtests.Extra(t)
 	for kind, subscribe := range map[string]outsider{"client": lobbyClient(true), "client behind a firewall": lobbyClient(false), "page": lobbyPage} {
 		for _, route := range []string{"relay", "tail call", "intercepted tail call"} {
 			t.Run(kind+"/"+route, func(t *testing.T) {

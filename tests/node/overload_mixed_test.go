@@ -20,6 +20,7 @@ import (
 
 // TestSheddingForMethodsThatGiveUp overloads methods that keep a part of their caller's timeout in reserve.
 func TestSheddingForMethodsThatGiveUp(t *testing.T) {
+	longtests.Extra(t)
 	for name, c := range map[string]struct {
 		reserve     time.Duration
 		hasFastPath bool // Every other call succeeds at once.

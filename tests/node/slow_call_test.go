@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -15,6 +16,7 @@ import (
 // TestSlowCallIsNoOverload has a fixed number of callers, whose queue fits their timeout. A few calls last until their
 // deadline, like a long poll or a request to a hung backend. Only those may fail.
 func TestSlowCallIsNoOverload(t *testing.T) {
+	longtests.Extra(t)
 	for _, c := range []struct {
 		kind    string
 		callers int

@@ -24,6 +24,7 @@ func (b *scoreboard) Subscribe(ctx context.Context, to ticker.Subscriber) error 
 
 // A crowd's subscriptions are one row, and every node's dashboard names their object and grants.
 func TestDashboardWithCrowd(t *testing.T) {
+	longtests.Extra(t)
 	guests := longtests.Pick(30, 300)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		ctx, host := t.Context(), sim.Start("stage", withDashboard)

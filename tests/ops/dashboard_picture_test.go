@@ -26,6 +26,7 @@ import (
 //	go test ./tests/ops -run TestDashboardPicture -shots "$PWD/docs/images"
 func TestDashboardPicture(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	w := browser.Open(t)
 	nodes, log := nodetest.New(t), new(fixture.Log)
 	defer w.Close()

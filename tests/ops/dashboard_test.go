@@ -197,6 +197,7 @@ func (s countedSlot) Range(ctx context.Context, prefix, after string) iter.Seq2[
 
 // The view costs the same with ten times as many active objects, each with a reminder.
 func TestDashboardCostIsConstant(t *testing.T) {
+	longtests.Extra(t)
 	const few = 100
 	var allocated []uint64
 	for _, objects := range []int{few, 10 * few} {
@@ -249,6 +250,7 @@ func leastAllocated(source insightapi.StatusSource) uint64 {
 // TestDashboardShowsKeysAsText gives stuck objects keys that look like markup, events or other keys, and shows them in a browser.
 func TestDashboardShowsKeysAsText(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	w := browser.Open(t)
 	defer w.Close()
 	nodes, db, log := nodetest.New(t), memdb.New(1), new(fixture.Log)

@@ -24,6 +24,7 @@ const clientCalls = "rpc_client_call_duration_seconds"
 
 // A reference that is held, but not called, costs no lookups while its object has no host. It works again when there is one.
 func TestIdleReferenceWithoutHost(t *testing.T) {
+	longtests.Extra(t)
 	for _, receiver := range []string{"plain", "durable"} {
 		t.Run(receiver, func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -155,6 +156,7 @@ func TestMoveWaitsForChildsTimer(t *testing.T) {
 
 // TestIdleSweepSparesTimerInStop lets an object become idle while the stop waits for its timer.
 func TestIdleSweepSparesTimerInStop(t *testing.T) {
+	longtests.Extra(t)
 	simulateStop(t, func(s stopTest) {
 		one, flushed := s.Start("one", func(c *vatwork.Config) { c.Grace = 5 * time.Minute }), make(chan error, 1)
 		s.serveJobs(one, true, job{work: func(ctx context.Context) error {

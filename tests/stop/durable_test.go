@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -76,6 +77,7 @@ func (s stopTest) steadily(callers int, call func(ctx context.Context, caller in
 // TestDurableObjectsServeCallbacks stops the only host of durable objects under steady traffic. Each call goes to another
 // node, which calls a second object back long after the stop has begun.
 func TestDurableObjectsServeCallbacks(t *testing.T) {
+	longtests.Extra(t)
 	for _, isShared := range []bool{false, true} {
 		t.Run(fmt.Sprint("shared=", isShared), func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {

@@ -33,6 +33,7 @@ func (p longPoll) Ended(ctx context.Context) (string, error) {
 // host has announced its answer to the caller, unless it can't reach the caller.
 func TestForwardedLongPollDoesntProlongStop(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	for i, route := range []string{"direct", "unreachable"} {
 		for k, stopping := range []string{"caller", "introducer", "host"} {
 			t.Run(route+"/"+stopping, func(t *testing.T) {

@@ -150,6 +150,7 @@ func TestStopCancelsLongLivedMethodWithLog(t *testing.T) {
 
 // TestResubscribersDontProlongStop has clients subscribe again at once, while one of them takes its backlog.
 func TestResubscribersDontProlongStop(t *testing.T) {
+	longtests.Extra(t)
 	for _, isProxied := range []bool{false, true} {
 		t.Run(fmt.Sprint("proxied=", isProxied), func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {

@@ -121,6 +121,7 @@ func TestReplyReachesStoppingHost(t *testing.T) {
 // have begun finish.
 func TestBacklogDoesntProlongStop(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	for _, stopping := range []string{"sender", "receiver", "both"} {
 		t.Run(stopping, func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {

@@ -117,6 +117,7 @@ func TestTimersDontKeepShard(t *testing.T) {
 
 // TestLongWorkReachesNewNodes replaces all other nodes during a long stop.
 func TestLongWorkReachesNewNodes(t *testing.T) {
+	longtests.Extra(t)
 	simulateStop(t, func(s stopTest) {
 		seed := s.Start("seed")
 		one := s.Start("one", func(c *vatwork.Config) { c.Grace = 3 * time.Minute })

@@ -30,6 +30,7 @@ func (s stopTest) wantCutoff(n *vatwork.Node) {
 // TestSlowShutdownMethods outlasts Policy.StopTimeout. The stop waits for Shutdown until its own deadline, and then reports it.
 func TestSlowShutdownMethods(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	for name, start := range map[string]func(s stopTest, n *vatwork.Node, d time.Duration, save func()){
 		"actor": func(s stopTest, n *vatwork.Node, d time.Duration, save func()) {
 			x, err := vat.Spawn[jobapi.Job](n.Vat(), jobapi.JobMethods, func() jobapi.JobServer {

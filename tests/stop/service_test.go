@@ -99,6 +99,7 @@ func TestDurableShutdownCallsActor(t *testing.T) {
 
 // TestServiceClosesDuringStop closes the service while one of its methods waits for a callback through another node.
 func TestServiceClosesDuringStop(t *testing.T) {
+	longtests.Extra(t)
 	for name, delay := range map[string]time.Duration{"BeforeStop": 0, "later": time.Second} {
 		t.Run(name, func(t *testing.T) {
 			withAndWithoutSuccessor(t, func(s stopTest, one, front *vatwork.Node, offer func()) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -79,6 +80,7 @@ func TestLastNodeRefusesLateMessages(t *testing.T) {
 
 // TestTwoHostsStopTogether stops two of three hosts under steady calls. No object runs on two nodes at once.
 func TestTwoHostsStopTogether(t *testing.T) {
+	longtests.Extra(t)
 	simulateStop(t, func(s stopTest) {
 		var running sync.Map
 		work := job{work: func(ctx context.Context) error {

@@ -125,6 +125,7 @@ func TestCutOffObjectHasTimeForShutdown(t *testing.T) {
 // runs another actor's Shutdown. Each message must either be refused or run. It sends none between the start of the stop and the
 // end of the actor: a message that is accepted just as its receiver ends is a listed exception.
 func TestGoroutineIsRefusedAfterActorsStop(t *testing.T) {
+	longtests.Extra(t)
 	for _, step := range []string{"shards", "Shutdown"} {
 		t.Run(step, func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/printing"
 	"github.com/vatwork/vatwork/examples/stream/files"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -55,6 +56,7 @@ const streamItems = 20
 
 // TestStreamOutlivesMethod returns from a method right after its streaming calls.
 func TestStreamOutlivesMethod(t *testing.T) {
+	longtests.Extra(t)
 	for name, connect := range generators {
 		t.Run(name, func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {

@@ -35,6 +35,7 @@ func TestBadAddressFailsDial(t *testing.T) {
 // TestCorrectedAddress restarts an unreachable worker with a working address. Callers don't avoid it for good.
 func TestCorrectedAddress(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	simulate(t, func(t *testing.T, w *world) {
 		x, user := w.hire("x", behindNAT), w.Dial("user")
 		w.pick(user)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -38,6 +39,7 @@ func TestStreamNeedsNoNode(t *testing.T) {
 
 // TestUnreachable checks the price of a NAT: one short wait in each Limits.Unreached, and one line in the log.
 func TestUnreachable(t *testing.T) {
+	longtests.Extra(t)
 	simulate(t, func(t *testing.T, w *world) {
 		host, _, third := w.roles()
 		w.hire("x", behindNAT, w.via(host))
@@ -77,6 +79,7 @@ func TestUnreachableCallerDoesntWait(t *testing.T) {
 
 // TestOtherVatsKeepLongDial hands off an object of a vat that is neither a member nor a client, and is slow to admit peers.
 func TestOtherVatsKeepLongDial(t *testing.T) {
+	longtests.Extra(t)
 	simulate(t, func(t *testing.T, w *world) {
 		user, a := w.Dial("user"), w.Node("a")
 		admit := func(context.Context, transport.VatID) error { time.Sleep(4 * time.Second); return nil }
@@ -121,6 +124,7 @@ func TestMemberPassesOn(t *testing.T) {
 
 // Like a plain client, one that nobody can reach dials the node that runs its call.
 func TestUnreachableOutlastsGateway(t *testing.T) {
+	longtests.Extra(t)
 	simulate(t, func(t *testing.T, w *world) {
 		host, second, _ := w.roles()
 		for i := range 6 { // The order of the IDs decides whose dial wins.
@@ -261,6 +265,7 @@ func TestCloseAndRestart(t *testing.T) {
 }
 
 func TestSilentNodeIsNoticed(t *testing.T) {
+	longtests.Extra(t)
 	simulate(t, func(t *testing.T, w *world) {
 		for name, set := range map[string][]option{"plain": nil, "listening": {listening}} {
 			x := w.Dial(name, set...)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -94,6 +95,7 @@ func (tc *testCluster) find(at string) greeting.Greeter {
 // TestFindRollingRestart restarts the host again and again, while clients call it. No call is lost,
 // and none runs twice.
 func TestFindRollingRestart(t *testing.T) {
+	longtests.Extra(t)
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, "host", "client", "other")
 		defer tc.close()

@@ -273,6 +273,7 @@ func (s *failingStore) Put(ctx context.Context, rows []database.Row) error {
 // second run has the result of an undisturbed one.
 func TestInterruptedImport(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	source := shortFolder(t)
 	h := startHouse(t, source, "room", "hall")
 	h.furnish()

@@ -61,8 +61,11 @@ func TestShells(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, shell := range shells {
+	for i, shell := range shells {
 		t.Run(shell.name, func(t *testing.T) {
+			if i > 0 {
+				longtests.Extra(t)
+			}
 			if _, err := exec.LookPath(shell.name); err != nil {
 				t.Skipf("needs the shell: apt install %s", shell.name)
 			}

@@ -160,6 +160,7 @@ func checkTheChecker(t *testing.T, records []record, held bool) {
 // and times differ.
 func TestDemoRepeatable(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	t.Parallel()
 	tell := func() []string {
 		text, _, _ := runDemo(t)

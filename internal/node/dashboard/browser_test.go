@@ -102,6 +102,7 @@ func (s *scene) insight(from, to transport.VatID) insightapi.Insight {
 // TestHandoffInBrowser shows the handoff of the README on the recipient's page, with the messages of all three vats: before, while
 // the link from the introducer to the host is held, and after.
 func TestHandoffInBrowser(t *testing.T) {
+	longtests.Extra(t)
 	capnpbugs.SkipIfOff(t)
 	w := browser.Open(t)
 	barArrived := make(chan struct{})
@@ -214,6 +215,7 @@ func (neighbour) Objects(context.Context) (insightapi.ObjectStatus, error) {
 // TestLargeClusterInBrowser shows a cluster of 100 members, of which two have lost a third one.
 func TestLargeClusterInBrowser(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	w := browser.Open(t)
 	members := town{"alice"}
 	for i := range 99 {

@@ -98,6 +98,7 @@ const (
 // TestLayoutInBrowser shows crowded pages on a phone, and on a larger screen.
 func TestLayoutInBrowser(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	w := browser.Open(t)
 	defer func() { w.Close() }()
 	for _, count := range []int{2, 3, 4, 7, 9, 12} {

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -125,6 +126,7 @@ func TestLoopThatWrites(t *testing.T) {
 // TestLoopWithHeldWrites sends a message for each element of the iterations that read in pages, from methods whose writes are
 // held until they return.
 func TestLoopWithHeldWrites(t *testing.T) {
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		l := newPriceList(t, sim)
 		notify := func(ctx context.Context, key string, err error) error {

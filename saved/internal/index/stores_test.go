@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/archive"
@@ -37,6 +38,7 @@ func TestFile(t *testing.T) {
 }
 
 func TestSimulatedDatabase(t *testing.T) {
+	longtests.Extra(t)
 	for name, test := range storeTests {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) { test(t, simulatedSite(sim)) })

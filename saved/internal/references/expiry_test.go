@@ -68,6 +68,7 @@ func TestSavedExpired(t *testing.T) {
 // TestExpiredAcrossRestarts runs a store for 90 seconds at a time. Its first reading of the clock deletes nothing, but an
 // expired reference doesn't stay forever either.
 func TestExpiredAcrossRestarts(t *testing.T) {
+	longtests.Extra(t)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		var store *Store
 		sim.Deploy("host", func(ctx context.Context, node *vatwork.Node) (err error) {

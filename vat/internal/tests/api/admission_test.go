@@ -301,6 +301,7 @@ func (h *hall) runRing(size int, vats ...string) {
 // A long ring of slow actors goes on at once. If it unwound one actor at a time, the last senders would stall.
 func TestLongRingOfSenders(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	inHall(t, func(h *hall) { h.runRing(1500, "one") }, "one")
 }
 

@@ -65,6 +65,7 @@ const horizon = 14 * time.Second // All timeouts have expired by then.
 // TestRandomWaitGraphs runs each graph of methods in three vats twice: without the detector, and with it. No call may
 // fail that finishes without it. A cycle of plain calls loses exactly one, and each cycle that remains is in the log.
 func TestRandomWaitGraphs(t *testing.T) {
+	longtests.Extra(t)
 	counts := map[string]int{}
 	for seed := range longtests.Pick[uint64](30, 1000) {
 		off, _ := runWaitGraph(t, seed, false)

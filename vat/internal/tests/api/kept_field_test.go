@@ -107,6 +107,7 @@ func TestKeptField(t *testing.T) {
 // as soon as the call is made.
 func TestKeptFieldMeanwhile(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	capnpbugs.SkipIfOff(t)
 	inWorld(t, func(w *world) {
 		bob := w.at("alice").connected("bob")

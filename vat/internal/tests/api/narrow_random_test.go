@@ -25,6 +25,7 @@ type heldWindow struct {
 // TestNarrowRandom lets holders do random things with a narrowed reference and all that they get from it, without waiting for most calls.
 // The vault stays shut, a revoked reference stays dead, and the host forgets everything when the holders are gone.
 func TestNarrowRandom(t *testing.T) {
+	longtests.Extra(t)
 	for seed := range longtests.Pick[uint64](10, 200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inBank(t, func(b *bank) {

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -46,6 +47,7 @@ func TestDeactivateBeforeFirstInstance(t *testing.T) {
 // TestTreeAccessDuringSpawn lists, inspects and stops actors and pools while they are spawned. Each has its mailbox by then: a
 // substitute would leak its goroutine.
 func TestTreeAccessDuringSpawn(t *testing.T) {
+	longtests.Extra(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
 	before := goleak.IgnoreCurrent()
 	v := soloVat(t)

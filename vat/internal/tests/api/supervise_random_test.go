@@ -204,6 +204,7 @@ func (tr *troupe) act(rnd *rand.Rand, m *model, a *modelActor) string {
 // nothing is left.
 func TestRandomTreesUnderFire(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	scripts := []string{"", "", "", "panic", "exit", "go panic", "go wait", "second", "second panic", "hang", "go hang", "stop", "stop panic"}
 	forTrees(t, func(tr *troupe, rnd *rand.Rand, r role) {
 		r.policy.Restarts = 100

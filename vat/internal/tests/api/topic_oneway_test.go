@@ -187,6 +187,7 @@ func TestOneWayTopicSetsSlowSubscribersAside(t *testing.T) {
 // By default, only a subscriber that takes nothing is dropped after a burst.
 func TestOneWayTopicBurst(t *testing.T) {
 	longtests.Slow(t)
+	longtests.Extra(t)
 	inMarketsAt(t, []string{"alice", "bob"}, func(m *market) {
 		never := make(chan struct{})
 		defer close(never)
