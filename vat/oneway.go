@@ -48,8 +48,8 @@ func OneWay(ctx context.Context) context.Context { return callctx.OneWay(ctx) }
 // A receiver that keeps up can lack room, too:
 //   - A message takes up room until the sender's vat learns that it has run, so one round trip's worth has to fit into the mailbox.
 //     By default, that is 6,800 a second at 150 ms, and more after a few round trips.
-//   - Only 64 messages fit until the receiver has told its limit, and unresolved references share that room. So reuse the reference,
-//     and before a first burst, wait for it: with Resolve, with vatwork.Ready after Find, or with an ordinary call after At.
+//   - Only 64 messages fit until the receiver has told its limit, and unresolved references can share that room. So reuse the
+//     reference, and make an ordinary call on it before a first burst. Resolve is enough, unless it is from Find or At.
 //     A reference from FindBalanced learns the limits only from its first messages, so a fast stream loses some in its first round trips.
 //   - Receivers in one vat share Limits.QueueBytes for a burst. Once stuck ones hold half of Limits.CallBytes, the others get
 //     only twice what they took in the last round trip, so they refuse a few messages if the delay varies.
