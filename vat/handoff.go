@@ -21,6 +21,10 @@ type HandoffEvent struct {
 	// the introducer.
 	IsBroken bool
 
+	// IsForwarded is true if the host returned the capability to a call that the introducer had forwarded. Such a handoff
+	// needs no Provide or Accept, and takes no time of its own. Its Nonce is that of the call.
+	IsForwarded bool
+
 	// Metadata is the metadata of the latest call on the capability, and empty before the first call.
 	Metadata map[string]string
 }
@@ -52,7 +56,8 @@ func (h *handoffReport) end(result session.HandoffResult, err error) {
 	if !h.event.At.IsZero() {
 		h = new(*h)
 	}
-	h.event.At, h.event.Err, h.event.IsBroken = time.Now(), err, result == session.HandoffBroken
+	h.event.At, h.event.Err = time.Now(), err
+	h.event.IsBroken, h.event.IsForwarded = result == session.HandoffBroken, result == session.HandoffForwarded
 	h.vat.local.After(h)
 }
 

@@ -331,6 +331,10 @@ const (
 	handoffResults = iota
 )
 
+// HandoffForwarded is reported to Config.OnHandoff for a capability in the results of a forwarded call, which needs no Accept.
+// Core.Handoffs counts it as HandoffAccepted.
+const HandoffForwarded HandoffResult = handoffResults
+
 // Handoffs returns how many handoffs have ended so far, by their result.
 func (v *Core) Handoffs() [handoffResults]uint64 { return v.handoffs }
 

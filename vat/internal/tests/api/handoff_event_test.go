@@ -44,10 +44,30 @@ func TestOnHandoff(t *testing.T) {
 				}
 				e := <-events
 				if e.Host != id("carol") || e.Introducer != id("bob") || e.Began.IsZero() || e.At.Before(e.Began) ||
-					(e.Err == nil) != tt.isAdmitted || e.IsBroken || e.Metadata["tenant"] != "7" {
+					(e.Err == nil) != tt.isAdmitted || e.IsBroken || e.IsForwarded || e.Metadata["tenant"] != "7" {
 					w.Errorf("the event is %+v", e)
 				}
 			})
 		})
 	}
+}
+
+// TestOnHandoffOfForwardedCall gets an object of carol's from a call that bob has forwarded to her.
+func TestOnHandoffOfForwardedCall(t *testing.T) {
+	inWorld(t, func(w *world) {
+		events := make(chan vat.HandoffEvent, 10)
+		alice := w.start("alice", func(cfg *vat.Config, _ *transport.Config) {
+			cfg.OnHandoff = func(e vat.HandoffEvent) { events <- e }
+		})
+		bob, carol := w.at("bob"), w.at("carol")
+		carol.object.keep(carol.local.AddRef())
+		bob.object.keep(bob.spawnTail(bob.connected("carol").AddRef()))
+		tail := alice.kept("bob")
+		defer tail.Release()
+		_, release := tail.Kept(w.Context(), nil)
+		defer release()
+		if e := receive(w, "the event", events); !e.IsForwarded || e.Host != id("carol") || e.Introducer != id("bob") || e.Err != nil {
+			w.Errorf("the event is %+v", e)
+		}
+	}, "bob", "carol")
 }
