@@ -148,7 +148,7 @@ func (x *Instance) shutDown(scope *Scope, limit time.Duration) (overdue <-chan s
 	x.ending.Load().isOverdue = x.running.Len() > 0
 	if later := x.shutdown; later != nil { // The last method to return runs it.
 		returned := make(chan struct{})
-		x.shutdown, overdue = func() { defer close(returned); later() }, returned
+		x.shutdown, overdue = func() { defer close(returned); h.runShutdown(later) }, returned
 	} else if h.state == stopping {
 		overdue = x.running.Idle()
 	}
@@ -251,7 +251,7 @@ func (x *Instance) release() {
 	}
 	if e := x.ending.Load(); e != nil && e.isOverdue {
 		if shutdown := x.takeShutdownLocked(); shutdown != nil {
-			go h.runShutdown(shutdown)
+			go shutdown() // Instance.shutDown has wrapped it in runShutdown.
 		}
 	}
 }

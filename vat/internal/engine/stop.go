@@ -38,6 +38,8 @@ type Stopper interface {
 	// RunShutdown calls the Shutdown method of an actor, and RunPlainShutdown that of a plain object.
 	RunShutdown(shutdown func())
 	RunPlainShutdown(shutdown func())
+	// ShutdownPanicked says that the Shutdown method of an object has panicked, or has called runtime.Goexit.
+	ShutdownPanicked(object string)
 	// TopicDropped and PageDropped count values that the stop has kept from a subscriber, or from a web page.
 	TopicDropped(values int)
 	PageDropped(values int)
@@ -119,11 +121,20 @@ func (d *drain) noteEmptied(b *binding) {
 	}
 }
 
-func (d *drain) countShutdown(shutdown func()) func() {
+func (d *drain) countShutdown(object string, shutdown func()) func() {
 	if d.stopper == nil {
 		return shutdown
 	}
-	return func() { d.stopper.RunPlainShutdown(shutdown) }
+	return func() {
+		hasReturned := false
+		defer func() {
+			if !hasReturned {
+				d.stopper.ShutdownPanicked(object)
+			}
+		}()
+		d.stopper.RunPlainShutdown(shutdown)
+		hasReturned = true
+	}
 }
 
 // AdmitsCallbacks implements actors.vatQueue.
@@ -138,6 +149,9 @@ func (b *binding) BeginCleanup() (end func(overdue <-chan struct{})) {
 
 // AsShutdown implements actors.vatQueue.
 func (b *binding) AsShutdown(shutdown func()) { b.e.drain.stopper.RunShutdown(shutdown) }
+
+// ShutdownPanicked implements actors.vatQueue.
+func (b *binding) ShutdownPanicked() { b.e.drain.stopper.ShutdownPanicked(b.host().Name()) }
 
 // IsDurable implements Actor.
 func (b *binding) IsDurable() bool { return dormant.ConfigOf(b.host()) != nil }
