@@ -264,3 +264,31 @@ func TestProxiedTopicClosesDuringStop(t *testing.T) {
 		})
 	}
 }
+
+// TestProxiedBacklogOutlastsShutdownMethod stops a proxy while an unrelated Shutdown method runs. The stop ends the subscription only
+// after that method, so it has to serve the deliveries meanwhile.
+func TestProxiedBacklogOutlastsShutdownMethod(t *testing.T) {
+	const values = 8
+	for _, style := range []string{"calls", "one-way"} {
+		t.Run(style, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				var topic vat.Topic[uint32]
+				var received atomic.Int32
+				feed := s.betweenClients(feedOf(&topic, style), func(c *vatwork.Config) { c.ProxyCalls = true })
+				ended := s.begin(func(ctx context.Context) error { return feed.Subscribe(ctx, slowSubscriber(&received)) })
+				time.Sleep(3 * time.Second)
+				s.spawnSaving(s.Node("gateway"), func() { time.Sleep(500 * time.Millisecond) }).Release()
+				time.Sleep(time.Millisecond)
+				time.AfterFunc(100*time.Millisecond, func() {
+					for range values {
+						topic.Publish(0)
+					}
+				})
+				s.closeWithin(3*time.Second, s.Node("gateway"))
+				if err := <-ended; received.Load() != values {
+					s.Errorf("Subscribe() = %v after %d of %d values", err, received.Load(), values)
+				}
+			})
+		})
+	}
+}
