@@ -94,3 +94,34 @@ func TestReminderSpans(t *testing.T) {
 		t.Errorf("the collector got no span of the reminder: %q", &exported)
 	}
 }
+
+// No view of the dashboard adds spans to a program's own tracer, on its node or on those that it asks.
+func TestDashboardAddsNoSpans(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		spans := tracetest.NewSpanRecorder()
+		withTracer := func(c *vatwork.Config) {
+			own, err := telemetry.New(telemetry.Config{TracerProvider: sdk.NewTracerProvider(sdk.WithSpanProcessor(spans))})
+			check(t, err)
+			c.Telemetry = own
+		}
+		front := sim.Start("front", withDashboard, withTracer)
+		back := sim.Start("back", withTracer, func(c *vatwork.Config) { c.HTTP = "127.0.0.1:8081" })
+		_, err := saved.Serve(t.Context(), back, saved.ServeOptions{Shared: sim.Database(back)}, idle.kind("order"))
+		check(t, err)
+		check(t, call(saved.At[greeting.Greeter](front, "order", "key"), "", time.Minute))
+		check(t, call(idle.serveAs(t, sim, "actor", back, front), "", time.Minute))
+		time.Sleep(time.Second)
+		if len(spans.Ended()) < 4 {
+			t.Errorf("the program's two calls have %d spans, want one on each side", len(spans.Ended()))
+		}
+		spans.Reset()
+		for _, view := range []string{"", "vat", "actors", "objects", "references", "handoffs"} {
+			openView(t, front, "8080/"+view)
+			openView(t, back, "8081/"+view)
+		}
+		time.Sleep(5 * time.Second)
+		for _, span := range spans.Started() {
+			t.Errorf("the dashboard has caused the span %s", span.Name())
+		}
+	})
+}

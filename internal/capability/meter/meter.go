@@ -41,8 +41,6 @@ type Config struct {
 
 	// Sampling lets the Meter skip calls without asking Traces.
 	Sampling Sampling
-	// IsUntraced selects methods that are only counted. It may be nil.
-	IsUntraced func(capnp.Method) bool
 }
 
 // A Meter reports the calls of one or more vats. It is safe for concurrent use.
@@ -56,8 +54,9 @@ type Meter struct {
 	known   atomic.Int32
 	other   *Method // stands for the methods beyond maxMethods
 
-	mu     sync.Mutex // guards series, and additions to methods
-	series map[string]*series
+	mu         sync.Mutex // guards what follows, and additions to methods
+	series     map[string]*series
+	isUntraced func(capnp.Method) bool // may be nil
 }
 
 // A Slot holds the Meter of a vat, if it has one. vat.Config embeds it.
@@ -106,6 +105,13 @@ func New(cfg Config) (*Meter, error) {
 	return m, nil
 }
 
+// OmitSpans selects methods whose calls are only counted. It doesn't affect methods that m has already reported.
+func (m *Meter) OmitSpans(isUntraced func(capnp.Method) bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.isUntraced = isUntraced
+}
+
 func (m *Meter) listOf(id *capnp.Method) *atomic.Pointer[Method] {
 	return &m.methods[uint8(id.InterfaceID)+uint8(id.MethodID)]
 }
@@ -134,7 +140,7 @@ func (m *Meter) Method(id *capnp.Method) *Method {
 	named := *id // so that id doesn't escape
 	name := readable(named.String())
 	x := &Method{series: m.seriesLocked(name), meter: m, id: named, next: list.Load(), span: name}
-	x.isTraced = m.tracer != nil && (m.cfg.IsUntraced == nil || !m.cfg.IsUntraced(named))
+	x.isTraced = m.tracer != nil && (m.isUntraced == nil || !m.isUntraced(named))
 	list.Store(x)
 	m.known.Add(1)
 	return x

@@ -44,7 +44,7 @@ func NewCalls(name, instance string, custom *telemetry.Telemetry, hasPage bool, 
 	if err != nil { // about still has the other attributes.
 		logger.Warn("telemetry lacks attributes of OTEL_RESOURCE_ATTRIBUTES", "err", err)
 	}
-	c, cfg := new(Calls), meter.Config{Counts: hasPage, IsUntraced: isUntraced}
+	c, cfg := new(Calls), meter.Config{Counts: hasPage}
 	if spans != nil {
 		cfg.Sampling = samplingOfEnvironment()
 		tracer := trace.NewTracerProvider(trace.WithResource(about), trace.WithBatcher(spans),
@@ -79,10 +79,12 @@ func NewCalls(name, instance string, custom *telemetry.Telemetry, hasPage bool, 
 // isUntraced selects the internal calls, except for reminders, which run the program's code.
 func isUntraced(m capnp.Method) bool { return IsInternal(m) && IsHidden(m) }
 
-// AddTo lets a vat report its calls, including those that interceptors refuse.
+// AddTo lets a vat report its calls, including those that interceptors refuse. Internal calls get no spans, in the program's own
+// tracer either: an open dashboard alone makes several each second.
 func (c *Calls) AddTo(cfg *vat.Config) {
 	if c != nil {
 		cfg.OnHandoff = (*telemetry.Telemetry)(c.meter).Handoff
+		c.meter.OmitSpans(isUntraced)
 		meter.Install(cfg, c.meter)
 	}
 }
