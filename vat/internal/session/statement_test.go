@@ -165,6 +165,24 @@ var failingTurns = []failingTurn{
 		b.answeredByThird()()
 		return wait
 	}},
+	{"marker is held back", func(b *testbed) func() {
+		b.forwardBoth()
+		return b.answeredByThird()
+	}},
+	{"answer replaces the marker", func(b *testbed) func() {
+		b.forwardBoth()
+		b.answeredByThird()()
+		b.held = b.calls[0].Results.At(paths[0])
+		b.held.Put(b.call())
+		return b.fromCallee(rpc.Message{Kind: rpc.ThirdPartyAnswer, ID: 1<<30 + 1, Completion: &rpc.Completion{Introducer: "peer", Nonce: rpc.Nonce{4}}})
+	}},
+	{"results release the marker", func(b *testbed) func() {
+		b.forwardBoth()
+		b.answeredByThird()()
+		b.held = b.calls[0].Results.At(paths[0])
+		b.held.Put(b.call())
+		return b.fromCallee(rpc.Message{Kind: rpc.Return, ID: 1 << 30, Payload: rpc.Payload{Content: earlyContent{}, Caps: []rpc.Descriptor{{Kind: rpc.SenderHosted, ID: 2}}}})
+	}},
 	{"marker comes back", func(b *testbed) func() {
 		b.s.importPromise(1).Put(b.call())
 		b.receive(rpc.Message{Kind: rpc.Resolve, ID: 1, Cap: rpc.Descriptor{Kind: rpc.ReceiverHosted}})()
@@ -224,13 +242,24 @@ func (b *testbed) awaited() func() {
 	return b.receive(rpc.Message{Kind: rpc.Return, Returns: rpc.AwaitFromThirdParty, Await: &rpc.Await{Recipient: "callee", Nonce: rpc.Nonce{3}}})
 }
 
+// forwardBoth has the peer name the callee for both calls of awaited.
+func (b *testbed) forwardBoth() {
+	b.awaited()()
+	b.receive(rpc.Message{Kind: rpc.Return, ID: 1, Returns: rpc.AwaitFromThirdParty, Await: &rpc.Await{Recipient: "callee", Nonce: rpc.Nonce{4}}})()
+}
+
 // answeredByThird returns a function that receives the callee's ThirdPartyAnswer.
 func (b *testbed) answeredByThird() func() {
+	return b.fromCallee(rpc.Message{Kind: rpc.ThirdPartyAnswer, ID: 1 << 30, Completion: &rpc.Completion{Introducer: "peer", Nonce: rpc.Nonce{3}}})
+}
+
+// fromCallee returns a function that receives m from the vat callee.
+func (b *testbed) fromCallee(m rpc.Message) func() {
 	callee := b.v.Session("callee")
 	callee.Open(AllFeatures)
 	return func() {
 		callee.takePart()
-		callee.receive(&rpc.Message{Kind: rpc.ThirdPartyAnswer, ID: 1 << 30, Completion: &rpc.Completion{Introducer: "peer", Nonce: rpc.Nonce{3}}})
+		callee.receive(&m)
 	}
 }
 
@@ -359,24 +388,10 @@ func TestEachStatement(t *testing.T) {
 	if arm == nil {
 		t.Skip("see -panics")
 	}
-	for _, tt := range slices.Concat(failingTurns, thinTurns) {
-		t.Run(tt.name, func(t *testing.T) { failAtEach(t, tt.turn) })
-		t.Run(tt.name+", and all sessions end", func(t *testing.T) {
-			failAtEach(t, func(b *testbed) func() {
-				b.v.Turn(tt.turn(b))
-				return func() {
-					for _, s := range b.v.Sessions() {
-						s.End(errCanceled)
-					}
-				}
-			})
-		})
-		t.Run(tt.name+", and all deadlines end", func(t *testing.T) {
-			failAtEach(t, func(b *testbed) func() {
-				b.v.Turn(tt.turn(b))
-				return func() { b.v.Tick(48 * time.Hour) }
-			})
-		})
+	for _, tt := range slices.Concat(failingTurns, thinTurns, entryTurns) {
+		for name, turn := range withEndings(tt) {
+			t.Run(name, func(t *testing.T) { failAtEach(t, turn) })
+		}
 	}
 }
 
