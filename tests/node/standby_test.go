@@ -56,10 +56,10 @@ func TestNewNodeSkipsStandby(t *testing.T) {
 }
 
 // TestHungNodeDoesntDelayFailover looks a standby up while a node that the caller has never asked for its names hangs.
-// Only a caller that has just started, and has never known the primary, waits for that node, and only once.
+// That node isn't in the group, so no caller waits for it.
 func TestHungNodeDoesntDelayFailover(t *testing.T) {
 	const prompt = 100 * time.Millisecond
-	for name, limit := range map[string]time.Duration{"primary leaves": prompt, "old caller": prompt, "new caller": time.Second} {
+	for _, name := range []string{"primary leaves", "old caller", "new caller"} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 				primary := startOrders(t, sim, "primary", vatwork.InGroup())
@@ -77,11 +77,9 @@ func TestHungNodeDoesntDelayFailover(t *testing.T) {
 					check(t, primary.Close())
 					time.Sleep(500 * time.Millisecond)
 				}
-				for _, limit := range []time.Duration{limit, prompt} {
-					began := time.Now()
-					if got := lookUpOrders(t, caller); got != "standby" || time.Since(began) > limit {
-						t.Errorf("found %s after %v, want the standby within %v", got, time.Since(began), limit)
-					}
+				began := time.Now()
+				if got := lookUpOrders(t, caller); got != "standby" || time.Since(began) > prompt {
+					t.Errorf("found %s after %v, want the standby within %v", got, time.Since(began), prompt)
 				}
 				sim.Heal()
 			})
@@ -89,14 +87,31 @@ func TestHungNodeDoesntDelayFailover(t *testing.T) {
 	}
 }
 
-// TestShortLookupsReachStandby gives lookups less time than a new node waits for a hung one. None may fail, and they must
-// soon stop waiting.
-func TestShortLookupsReachStandby(t *testing.T) {
+// TestStandbyLookupAsksNoOtherNode has a new node look up a group that has only a standby. The cost must not grow with the cluster.
+func TestStandbyLookupAsksNoOtherNode(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		startOrders(t, sim, "standby", vatwork.AsStandby())
-		sim.Start("hung")
+		for i := range 6 {
+			sim.Start(fmt.Sprint("worker", i))
+		}
 		caller := sim.Start("caller")
-		sim.Partition("hung")
+		time.Sleep(time.Second) // The standby has told its names.
+		before := len(caller.Vat().Sessions())
+		lookUpOrders(t, caller)
+		if after := len(caller.Vat().Sessions()); before != 1 || after != 1 {
+			t.Errorf("the caller has %d sessions before the lookup, and %d after it, want only the standby's", before, after)
+		}
+	})
+}
+
+// TestShortLookupsReachStandby gives lookups less time than a new node waits for a primary that it can't reach, and that the
+// standby still names. None may fail, and they must soon stop waiting.
+func TestShortLookupsReachStandby(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		seed := startOrders(t, sim, "standby", vatwork.AsStandby()).Member().GossipAddr()
+		startOrders(t, sim, "primary", vatwork.InGroup())
+		sim.Partition("primary")
+		caller := sim.Start("caller", func(c *vatwork.Config) { c.Join = []string{seed} })
 		began := time.Now()
 		for range 20 {
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
@@ -104,8 +119,8 @@ func TestShortLookupsReachStandby(t *testing.T) {
 			cancel()
 			check(t, err)
 		}
-		if took := time.Since(began); took > 1500*time.Millisecond {
-			t.Errorf("20 lookups took %v, want only the first few to wait", took)
+		if took := time.Since(began); took < 400*time.Millisecond || took > 1500*time.Millisecond {
+			t.Errorf("20 lookups took %v, want the first few to wait for half a second together", took)
 		}
 		sim.Heal()
 	})
