@@ -206,10 +206,10 @@ func benchmarkHandoffs(t *testing.T, vatnode string, hosts []namespace) {
 	}
 	var result struct{ Rows []map[string]any }
 	require(t, json.Unmarshal(out, &result))
-	if len(result.Rows) != 6 {
+	if len(result.Rows) != 10 {
 		t.Errorf("the command prints %s", out)
 	}
 	for _, r := range result.Rows {
-		t.Logf("%-12s %2.0f at a time: %6.0f per second, p50 %6.0f µs, p99 %6.0f µs", r["operation"], r["callers"], r["per_s"], r["p50_us"], r["p99_us"])
+		t.Logf("%-15s %2.0f at a time: %6.0f per second, p50 %6.0f µs, p99 %6.0f µs", r["operation"], r["callers"], r["per_s"], r["p50_us"], r["p99_us"])
 	}
 }

@@ -8,9 +8,12 @@ import (
 	"os"
 	"time"
 
+	"capnproto.org/go/capnp/v3/exc"
 	"github.com/spf13/cobra"
 
+	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/cmd/node/internal/bench"
+	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/control/benchmark"
 )
 
@@ -29,6 +32,7 @@ func newBenchHandoffCommand() *cobra.Command {
 		Long:  bench.Help,
 		Example: `  vatnode bench handoff
   vatnode bench handoff --sweep --data alice --introducer bob --host carol
+  vatnode bench handoff --steps 2 --sweep
   vatnode bench handoff --size 65536 --calls 10
   vatnode bench handoff --rate 1000 --for 10s`,
 	}, func(ctx context.Context, q *query, _ []string) error { return b.runOn(ctx, q) }))
@@ -108,8 +112,31 @@ func (b *handoffBench) prepare(ctx context.Context, q *query) (benchmark.Run, er
 		return benchmark.Run{}, err
 	}
 	b.nodes.Recipient = status.Name
+	members, err := q.node.Members(ctx)
+	if err == nil {
+		err = cmp.Or(checkAlive(members, b.nodes.Introducer), checkAlive(members, b.nodes.Host))
+	}
+	if err != nil {
+		return benchmark.Run{}, err
+	}
 	run := q.node.HandoffBenchmark(ctx, b.nodes.Introducer, b.nodes.Host)
 	return run, run.Resolve(ctx)
+}
+
+// checkAlive returns an error with the exit code of ping, unless the named member is alive. The node checks that too, but its
+// error has no type.
+func checkAlive(members []control.Member, name string) error {
+	err := noMember(name)
+	for _, m := range members {
+		if m.Name != name {
+			continue
+		}
+		if m.State == cluster.Alive.String() {
+			return nil
+		}
+		err = exc.New(exc.Disconnected, "", fmt.Sprintf("no living member is named %q: vatnode members lists it as %s", name, m.State))
+	}
+	return err
 }
 
 // print prints the result of a run that has ended with err, and returns the command's error.
@@ -131,11 +158,11 @@ type boundedRun struct {
 }
 
 func (b boundedRun) Measure(ctx context.Context, op benchmark.Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16,
-	rate uint32) (benchmark.Result, error) {
+	rate uint32, steps uint8) (benchmark.Result, error) {
 	tooLong := late(fmt.Sprintf("an operation has taken more than %v: --timeout allows more", b.q.timeout))
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Duration(nanoseconds)+b.q.timeout, tooLong)
 	defer cancel()
-	r, err := b.run.Measure(ctx, op, callers, nanoseconds, size, calls, rate)
+	r, err := b.run.Measure(ctx, op, callers, nanoseconds, size, calls, rate, steps)
 	return r, plain(err)
 }
 
@@ -151,4 +178,11 @@ func (b boundedRun) Progress(ctx context.Context) (benchmark.Result, error) {
 	defer cancel()
 	r, err := b.run.Progress(ctx)
 	return r, plain(err)
+}
+
+func (b boundedRun) PrepareChains(ctx context.Context) (outdated string, err error) {
+	ctx, cancel := b.q.bounded(ctx)
+	defer cancel()
+	outdated, err = b.run.PrepareChains(ctx)
+	return outdated, plain(err)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cmd/node/internal/bench"
+	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
@@ -27,7 +28,7 @@ func TestBenchLocally(t *testing.T) {
 	if err := json.Unmarshal(stdout.Bytes(), &got); err != nil {
 		t.Fatalf("%v: %s", err, stdout)
 	}
-	if got.Rate <= 0 || got.P99 < got.P50 || got.P999 < got.P99 || got.Max < got.P999 || len(got.Rows) != 6 || !strings.Contains(stderr.String(), "measuring 6 of 6") {
+	if got.Rate <= 0 || got.P99 < got.P50 || got.P999 < got.P99 || got.Max < got.P999 || len(got.Rows) != 10 || !strings.Contains(stderr.String(), "measuring 10 of 10") {
 		t.Errorf("the command prints %s%s", stderr, stdout)
 	}
 	wantEmpty(t, folder)
@@ -58,10 +59,18 @@ func TestBenchOnCluster(t *testing.T) {
 		}
 		return got
 	}
-	for host, want := range map[string]string{"dave": `no living member is named "dave"`, "bob": "three different nodes"} {
-		if code, text := run(t.Context(), "--host", host, "--json"); code != exitFailed || !strings.Contains(text, want) ||
+	for _, c := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"--host dave", exitNotFound, `no member is named "dave"`},
+		{"--host carol --introducer dave --sweep", exitNotFound, `no member is named "dave"`},
+		{"--host bob", exitFailed, "three different nodes"},
+	} {
+		if code, text := run(t.Context(), strings.Fields(c.args+" --json")...); code != c.code || !strings.Contains(text, c.want) ||
 			strings.Count(text, `"error": "`) != 1 {
-			t.Errorf("--host %s: exit code %d: %s", host, code, text)
+			t.Errorf("%s: exit code %d: %s", c.args, code, text)
 		}
 	}
 
@@ -106,11 +115,26 @@ func TestBenchOnCluster(t *testing.T) {
 		}
 		interrupt()
 	}(alice.Vat().Handoffs().Accepted)
-	if code, text := run(ctx, "--host", "carol", "--for", "1m", "--json"); code == exitOK || strings.Contains(text, "2 of 6") ||
+	if code, text := run(ctx, "--host", "carol", "--for", "1m", "--json"); code == exitOK || strings.Contains(text, "2 of 10") ||
 		strings.Count(text, `"error": "context canceled"`) != 1 {
 		t.Errorf("interrupted: exit code %d: %s", code, text)
 	}
 	awaitClean()
+}
+
+// TestBenchNeedsLivingMembers expects the exit codes of ping. A name can have several entries, after a node got a new key.
+func TestBenchNeedsLivingMembers(t *testing.T) {
+	for states, want := range map[string]int{
+		"": exitNotFound, "expelled": exitGone, "left": exitGone, "failed": exitGone, "alive": exitOK, "left alive": exitOK,
+	} {
+		members := []control.Member{{Name: "alice", State: "alive"}}
+		for _, state := range strings.Fields(states) {
+			members = append(members, control.Member{Name: "bob", State: state})
+		}
+		if err := checkAlive(members, "bob"); (err == nil) != (want == exitOK) || err != nil && exitCodeOf(failed(err)) != want {
+			t.Errorf("bob is %q: %v, want exit code %d", states, err, want)
+		}
+	}
 }
 
 // TestBenchReachesLimit runs on real nodes, of which the introducer has few provisions and the host hides its activity.

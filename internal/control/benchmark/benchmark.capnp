@@ -16,10 +16,16 @@ interface Member {
 
   usage @2 () -> (usage :Usage);
   # Unimplemented in earlier releases, and on a node that hides its activity.
+
+  newActor @3 () -> (target :Target);
+  # Spawns a supervised actor at the host. Unimplemented in releases without chains.
 }
 
 interface Target {
   echo @0 (data :Data) -> (data :Data);
+
+  next @1 () -> (target :Target);
+  # Makes another object at the host.
 }
 
 interface Broker {
@@ -28,16 +34,20 @@ interface Broker {
 
   proxy @1 () -> (target :Target);
   # Returns a relay to one of them, whose calls and results go through the introducer.
+
+  actor @2 () -> (target :Target);
+  # Hands off the host's actor, which is the same each time. Unimplemented if the introducer or the host has no chains.
 }
 
 interface Run {
   # A benchmark at the recipient.
 
-  measure @0 (operation :Operation, callers :UInt16, nanoseconds :UInt64, size :UInt32 = 16, calls :UInt16 = 1, rate :UInt32)
-      -> (result :Result);
+  measure @0 (operation :Operation, callers :UInt16, nanoseconds :UInt64, size :UInt32 = 16, calls :UInt16 = 1, rate :UInt32,
+      steps :UInt8) -> (result :Result);
   # Repeats an operation for that long. Canceling the call stops it. Each call sends size bytes each way, and a new
   # reference gets that many calls. Unless rate is 0, that many operations are scheduled per second, and their latency
-  # counts from the scheduled time. A node that doesn't implement usage ignores the last three parameters.
+  # counts from the scheduled time. A node that doesn't implement usage ignores size, calls and rate.
+  # Only chains have steps, and they ignore calls.
 
   usage @1 () -> (recipient :Usage, introducer :Usage, host :Usage);
 
@@ -45,6 +55,10 @@ interface Run {
   # The figures so far of the latest measurement, while it runs or if it has failed. Otherwise they are 0.
   # A node that doesn't implement it sets no field of Result after max. It counts fallbacks as handoffs, and so it does
   # references without a call, which it releases before the host has accepted them.
+
+  prepareChains @3 () -> (outdated :Text);
+  # Has the host spawn its actor. If the introducer or the host has no chains, outdated is its name. A recipient
+  # without them doesn't implement this method.
 }
 
 enum Operation {
@@ -52,6 +66,11 @@ enum Operation {
   directCall @1;       # calls a reference that was handed off
   proxiedCall @2;      # calls a reference through the introducer
   proxiedReference @3; # like handoff, but the calls go through the introducer
+
+  # A chain asks the broker for the actor, and then makes steps calls, each on the result of the previous one: next,
+  # and finally echo. Then it releases all references.
+  pipelinedChain @4;   # waits only for the last call
+  waitingChain @5;     # waits until each reference has resolved
 }
 
 struct Result {
@@ -78,6 +97,14 @@ struct Usage {
   cpu @1 :UInt64;          # of its process, in nanoseconds
   bytes @2 :UInt64;        # sent and received, as in vatwork_network_bytes_total; 0 for the recipient
   limits @3 :List(Limit);  # the limits on load that it has reached
+  proxied @4 :List(Proxied);
+}
+
+struct Proxied {
+  # Calls whose results came back through the node, although it had passed on their target.
+
+  reason @0 :Text; # as in vat.Proxied
+  calls @1 :UInt64;
 }
 
 struct Limit {

@@ -39,6 +39,14 @@ func (x Member) Usage(ctx context.Context) (usage Usage, err error) {
 	return usage, r.Err()
 }
 
+// Spawns a supervised actor at the host. Unimplemented in releases without chains.
+func (x Member) NewActor(ctx context.Context) (target Target) {
+	c := ref.Begin(ctx, x.Ref, &member_newActor, capnp.ObjectSize{}, 0)
+	target = Target{Ref: c.Ref(0)}
+	c.Send()
+	return target
+}
+
 // MemberServer has the methods of an object.
 type MemberServer interface {
 	// Makes an object at the host.
@@ -47,6 +55,8 @@ type MemberServer interface {
 	NewBroker(ctx context.Context, host string) (broker Broker, err error)
 	// Unimplemented in earlier releases, and on a node that hides its activity.
 	Usage(ctx context.Context) (usage Usage, err error)
+	// Spawns a supervised actor at the host. Unimplemented in releases without chains.
+	NewActor(ctx context.Context) (target Target, err error)
 }
 
 // NewMember returns a reference to a new object, which runs its calls one at a time.
@@ -91,6 +101,16 @@ func MemberMethods(all []ref.Method, s MemberServer) []ref.Method {
 			r.SetNested(0, usage.CapnpSize(), usage.WriteCapnp)
 			return r.Err()
 		}),
+		ref.Handle(&member_newActor, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			target, err := s.NewActor(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, target.Ref)
+			return r.Err()
+		}),
 	)
 }
 
@@ -117,25 +137,24 @@ func (x Target) EchoInPlace(ctx context.Context, data []byte, use func(dataResul
 	return use(dataResult)
 }
 
+// Makes another object at the host.
+func (x Target) Next(ctx context.Context) (target Target) {
+	c := ref.Begin(ctx, x.Ref, &target_next, capnp.ObjectSize{}, 0)
+	target = Target{Ref: c.Ref(0)}
+	c.Send()
+	return target
+}
+
 // TargetServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
 type TargetServer interface {
 	Echo(ctx context.Context, data []byte) (dataResult []byte, err error)
+	// Makes another object at the host.
+	Next(ctx context.Context) (target Target, err error)
 }
 
 // NewTarget returns a reference to a new object, which runs its calls one at a time.
 func NewTarget(s TargetServer) Target {
 	return Target{Ref: ref.New(TargetMethods(nil, s), s)}
-}
-
-// TargetFunc returns a new Target that calls f for Echo. It must not keep the data that it gets, as with io.Writer.
-func TargetFunc(f func(ctx context.Context, data []byte) (dataResult []byte, err error)) Target {
-	return NewTarget(target_func(f))
-}
-
-type target_func func(ctx context.Context, data []byte) (dataResult []byte, err error)
-
-func (f target_func) Echo(ctx context.Context, data []byte) (dataResult []byte, err error) {
-	return f(ctx, data)
 }
 
 // TargetMethods adds the methods of s, for vat.Spawn and saved.KindOf.
@@ -153,6 +172,16 @@ func TargetMethods(all []ref.Method, s TargetServer) []ref.Method {
 			}
 			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(dataResult))
 			r.SetData(0, dataResult)
+			return r.Err()
+		}),
+		ref.Handle(&target_next, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			target, err := s.Next(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, target.Ref)
 			return r.Err()
 		}),
 	)
@@ -182,12 +211,22 @@ func (x Broker) Proxy(ctx context.Context) (target Target) {
 	return target
 }
 
+// Hands off the host's actor, which is the same each time. Unimplemented if the introducer or the host has no chains.
+func (x Broker) Actor(ctx context.Context) (target Target) {
+	c := ref.Begin(ctx, x.Ref, &broker_actor, capnp.ObjectSize{}, 0)
+	target = Target{Ref: c.Ref(0)}
+	c.Send()
+	return target
+}
+
 // BrokerServer has the methods of an object.
 type BrokerServer interface {
 	// Hands off one of the host's objects.
 	Get(ctx context.Context) (target Target, index uint32, err error)
 	// Returns a relay to one of them, whose calls and results go through the introducer.
 	Proxy(ctx context.Context) (target Target, err error)
+	// Hands off the host's actor, which is the same each time. Unimplemented if the introducer or the host has no chains.
+	Actor(ctx context.Context) (target Target, err error)
 }
 
 // NewBroker returns a reference to a new object, which runs its calls one at a time.
@@ -219,6 +258,16 @@ func BrokerMethods(all []ref.Method, s BrokerServer) []ref.Method {
 			r.SetRef(0, target.Ref)
 			return r.Err()
 		}),
+		ref.Handle(&broker_actor, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			target, err := s.Actor(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, target.Ref)
+			return r.Err()
+		}),
 	)
 }
 
@@ -227,8 +276,9 @@ type Run struct{ ref.Ref }
 
 // Repeats an operation for that long. Canceling the call stops it. Each call sends size bytes each way, and a new
 // reference gets that many calls. Unless rate is 0, that many operations are scheduled per second, and their latency
-// counts from the scheduled time. A node that doesn't implement usage ignores the last three parameters.
-func (x Run) Measure(ctx context.Context, operation Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16, rate uint32) (result Result, err error) {
+// counts from the scheduled time. A node that doesn't implement usage ignores size, calls and rate.
+// Only chains have steps, and they ignore calls.
+func (x Run) Measure(ctx context.Context, operation Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16, rate uint32, steps uint8) (result Result, err error) {
 	c := ref.Begin(ctx, x.Ref, &run_measure, capnp.ObjectSize{DataSize: 24}, 0)
 	p := c.Params()
 	p.SetUint16(0, uint16(operation))
@@ -237,6 +287,7 @@ func (x Run) Measure(ctx context.Context, operation Operation, callers uint16, n
 	p.SetUint32(4, size^16)
 	p.SetUint16(16, calls^1)
 	p.SetUint32(20, rate)
+	p.SetUint8(18, steps)
 	r := c.Wait()
 	defer c.End()
 	result.ReadCapnp(r.Struct(0))
@@ -264,17 +315,30 @@ func (x Run) Progress(ctx context.Context) (result Result, err error) {
 	return result, r.Err()
 }
 
+// Has the host spawn its actor. If the introducer or the host has no chains, outdated is its name. A recipient
+// without them doesn't implement this method.
+func (x Run) PrepareChains(ctx context.Context) (outdated string, err error) {
+	c := ref.Begin(ctx, x.Ref, &run_prepareChains, capnp.ObjectSize{}, 0)
+	r := c.Wait()
+	defer c.End()
+	return r.Text(0), r.Err()
+}
+
 // RunServer has the methods of an object.
 type RunServer interface {
 	// Repeats an operation for that long. Canceling the call stops it. Each call sends size bytes each way, and a new
 	// reference gets that many calls. Unless rate is 0, that many operations are scheduled per second, and their latency
-	// counts from the scheduled time. A node that doesn't implement usage ignores the last three parameters.
-	Measure(ctx context.Context, operation Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16, rate uint32) (result Result, err error)
+	// counts from the scheduled time. A node that doesn't implement usage ignores size, calls and rate.
+	// Only chains have steps, and they ignore calls.
+	Measure(ctx context.Context, operation Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16, rate uint32, steps uint8) (result Result, err error)
 	Usage(ctx context.Context) (recipient Usage, introducer Usage, host Usage, err error)
 	// The figures so far of the latest measurement, while it runs or if it has failed. Otherwise they are 0.
 	// A node that doesn't implement it sets no field of Result after max. It counts fallbacks as handoffs, and so it does
 	// references without a call, which it releases before the host has accepted them.
 	Progress(ctx context.Context) (result Result, err error)
+	// Has the host spawn its actor. If the introducer or the host has no chains, outdated is its name. A recipient
+	// without them doesn't implement this method.
+	PrepareChains(ctx context.Context) (outdated string, err error)
 }
 
 // NewRun returns a reference to a new object, which runs its calls one at a time.
@@ -293,10 +357,11 @@ func RunMethods(all []ref.Method, s RunServer) []ref.Method {
 			size := p.Uint32(4) ^ 16
 			calls := p.Uint16(16) ^ 1
 			rate := p.Uint32(20)
+			steps := p.Uint8(18)
 			if err := p.Err(); err != nil {
 				return err
 			}
-			result, err := s.Measure(ctx, operation, callers, nanoseconds, size, calls, rate)
+			result, err := s.Measure(ctx, operation, callers, nanoseconds, size, calls, rate, steps)
 			if err != nil {
 				return err
 			}
@@ -324,6 +389,15 @@ func RunMethods(all []ref.Method, s RunServer) []ref.Method {
 			r.SetNested(0, result.CapnpSize(), result.WriteCapnp)
 			return r.Err()
 		}),
+		ref.Handle(&run_prepareChains, func(ctx context.Context, c *ref.Incoming) error {
+			outdated, err := s.PrepareChains(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(outdated))
+			r.SetText(0, outdated)
+			return r.Err()
+		}),
 	)
 }
 
@@ -338,9 +412,13 @@ const (
 	OperationProxiedCall
 	// like handoff, but the calls go through the introducer
 	OperationProxiedReference
+	// waits only for the last call
+	OperationPipelinedChain
+	// waits until each reference has resolved
+	OperationWaitingChain
 )
 
-var operation_names = []string{"handoff", "directCall", "proxiedCall", "proxiedReference"}
+var operation_names = []string{"handoff", "directCall", "proxiedCall", "proxiedReference", "pipelinedChain", "waitingChain"}
 
 // String returns the name in the schema, or the number of a value that only a newer schema has.
 func (x Operation) String() string { return ref.EnumName(operation_names, x) }
@@ -410,16 +488,18 @@ type Usage struct {
 	// sent and received, as in vatwork_network_bytes_total; 0 for the recipient
 	Bytes uint64
 	// the limits on load that it has reached
-	Limits []Limit
+	Limits  []Limit
+	Proxied []Proxied
 }
 
-func (*Usage) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 24, PointerCount: 1} }
+func (*Usage) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 24, PointerCount: 2} }
 
 func (x *Usage) ReadCapnp(r ref.Reader) {
 	x.Known = r.Bool(0)
 	x.CPU = r.Uint64(8)
 	x.Bytes = r.Uint64(16)
 	x.Limits = ref.Structs[Limit](r, 0)
+	x.Proxied = ref.Structs[Proxied](r, 1)
 }
 
 func (x *Usage) WriteCapnp(w ref.Writer) {
@@ -427,6 +507,26 @@ func (x *Usage) WriteCapnp(w ref.Writer) {
 	w.SetUint64(8, x.CPU)
 	w.SetUint64(16, x.Bytes)
 	ref.SetStructs(w, 0, x.Limits)
+	ref.SetStructs(w, 1, x.Proxied)
+}
+
+// Calls whose results came back through the node, although it had passed on their target.
+type Proxied struct {
+	// as in vat.Proxied
+	Reason string
+	Calls  uint64
+}
+
+func (*Proxied) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 1} }
+
+func (x *Proxied) ReadCapnp(r ref.Reader) {
+	x.Reason = r.Text(0)
+	x.Calls = r.Uint64(0)
+}
+
+func (x *Proxied) WriteCapnp(w ref.Writer) {
+	w.SetText(0, x.Reason)
+	w.SetUint64(0, x.Calls)
 }
 
 type Limit struct {
@@ -448,15 +548,19 @@ func (x *Limit) WriteCapnp(w ref.Writer) {
 }
 
 var (
-	member_newTarget = capnp.Method{InterfaceID: 0xf95688993f6a3750, MethodID: 0, InterfaceName: "benchmark.capnp:Member", MethodName: "newTarget"}
-	member_newBroker = capnp.Method{InterfaceID: 0xf95688993f6a3750, MethodID: 1, InterfaceName: "benchmark.capnp:Member", MethodName: "newBroker"}
-	member_usage     = capnp.Method{InterfaceID: 0xf95688993f6a3750, MethodID: 2, InterfaceName: "benchmark.capnp:Member", MethodName: "usage"}
-	target_echo      = capnp.Method{InterfaceID: 0xce640d9dae71e976, MethodID: 0, InterfaceName: "benchmark.capnp:Target", MethodName: "echo"}
-	broker_get       = capnp.Method{InterfaceID: 0x803bc9d1cc39257f, MethodID: 0, InterfaceName: "benchmark.capnp:Broker", MethodName: "get"}
-	broker_proxy     = capnp.Method{InterfaceID: 0x803bc9d1cc39257f, MethodID: 1, InterfaceName: "benchmark.capnp:Broker", MethodName: "proxy"}
-	run_measure      = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 0, InterfaceName: "benchmark.capnp:Run", MethodName: "measure"}
-	run_usage        = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 1, InterfaceName: "benchmark.capnp:Run", MethodName: "usage"}
-	run_progress     = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 2, InterfaceName: "benchmark.capnp:Run", MethodName: "progress"}
+	member_newTarget  = capnp.Method{InterfaceID: 0xf95688993f6a3750, MethodID: 0, InterfaceName: "benchmark.capnp:Member", MethodName: "newTarget"}
+	member_newBroker  = capnp.Method{InterfaceID: 0xf95688993f6a3750, MethodID: 1, InterfaceName: "benchmark.capnp:Member", MethodName: "newBroker"}
+	member_usage      = capnp.Method{InterfaceID: 0xf95688993f6a3750, MethodID: 2, InterfaceName: "benchmark.capnp:Member", MethodName: "usage"}
+	member_newActor   = capnp.Method{InterfaceID: 0xf95688993f6a3750, MethodID: 3, InterfaceName: "benchmark.capnp:Member", MethodName: "newActor"}
+	target_echo       = capnp.Method{InterfaceID: 0xce640d9dae71e976, MethodID: 0, InterfaceName: "benchmark.capnp:Target", MethodName: "echo"}
+	target_next       = capnp.Method{InterfaceID: 0xce640d9dae71e976, MethodID: 1, InterfaceName: "benchmark.capnp:Target", MethodName: "next"}
+	broker_get        = capnp.Method{InterfaceID: 0x803bc9d1cc39257f, MethodID: 0, InterfaceName: "benchmark.capnp:Broker", MethodName: "get"}
+	broker_proxy      = capnp.Method{InterfaceID: 0x803bc9d1cc39257f, MethodID: 1, InterfaceName: "benchmark.capnp:Broker", MethodName: "proxy"}
+	broker_actor      = capnp.Method{InterfaceID: 0x803bc9d1cc39257f, MethodID: 2, InterfaceName: "benchmark.capnp:Broker", MethodName: "actor"}
+	run_measure       = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 0, InterfaceName: "benchmark.capnp:Run", MethodName: "measure"}
+	run_usage         = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 1, InterfaceName: "benchmark.capnp:Run", MethodName: "usage"}
+	run_progress      = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 2, InterfaceName: "benchmark.capnp:Run", MethodName: "progress"}
+	run_prepareChains = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 3, InterfaceName: "benchmark.capnp:Run", MethodName: "prepareChains"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -465,29 +569,34 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqkWH2MFGcZf553dnd2ub3uvszGiorLnUftIXdwVwi908seB0hBSHf2QKFC7OzucDfe7swyO8tHE3ttQ0X6kYiRKNUaqW2ESCtSqw2x2sREqjEmrWhplKRV
-GsIf1dAGEf1jzPvOzcdyu3C7/nWzz/u8z8fv/b2/eW6W7w6PhgY6740BkUvhiL3t/VOFpz5+7izgPCBSOfyIdCx0UAqHVwGxs6u+nDn6tc9fB5oUfEdA6Ur4
-jKSERQBpZ/isdIE92cldvxp8+C/n3gN6OwKERIC7robHEEL2hun8wP5fX7/qrISRLa2ObERA6Wo4A2j/Y/0PqHLw5IGgw+HIGHNYF2EO75fmr3/l3Pn/Bh0u
-OBEOc4fT3/pPfvur2/4YSH450s2Sf+7Yh3rtrpG62APiErb1Xb51z+XdLzzdWfzDrCY18Yw0ILIm+8T10lb2ZB/50ve+QS5G/h6MdkL8CIu2U8wAXru08c3r
-G75/MbB8Rexmy8+xZXt68dDvX//tpx+alUyOnpGu8GTviQelkShLdvrqyKLPfnH9B4Gm5Oh81lTqow++/pVH+y6DfDt6if4U5XVsju4FtH+4yuh4oqf0t8De
-C1EOyJVPHltzdOepnwdbWBzjgLwV5VgeOLHxct/v/jqrxudjz0hdMVbjwthZ6Sh7sventjyc+078IsgpFGYSdXWwQu46FvsCAtovPyHN//P5S/8CmvLyaR0c
-k4UdLF/P5Z5rZuyNxx0HHmF3xzxW6rrr34xcm//ikZmtAlsais9nW8sdPwa0n95+QR3854s/CmxdHeddvnXpDnr+5OPnglkPxXmXI3GW9fy/f5N/8NCeJ4Em
-SV2X78bfkA7FWZePxicA7UXPfP3+D+554BWQk9jhe7Jk0uHEGemdOAc3bhBA+6nX1vS92v/2a8w5AB7PLx1JnpYOJXjkxCVA++xtjzx28oXjX2XOeKMzpael
-J5Ps6VCSHaimW6qpK6XQsoKhW6ZRWpZX9cJkWTGn/Kf+glIR9Iq8CDFweYeGAyRfORwg4cBw4LT7ugOg9Ob8xmnvsN8YXTzoF067BjOb1XJeNTNbFHNCtTJj
-pjGlmmKuptv3VlRTsTQDUM/k1GqtZKW3VpUJNb1JK2uWHEViv/2p/Z9ITp/4JchJgqsXof3S2tvuwJ8tfwfkjxFcPYoYB6CYs90OAacAmHEAT6M9oVmTtXx/
-IWyUl+1RrL2GOeX9dfGqgyvNUQLw4okcMr0CDd0boKtXhnnDaGYR5bgQDigfukJH5RwQukFEX9rQlTA6wtZWikg80UJXo2jvIBC6ULR1dS/HE9AaRfaLwwpo
-jmK6xjAcxSyi1wW6pc0chkcWca7tmP1uSqsnq5iKUK560eM39SxXW8YuGIIRQyxZVTkkhABCCEA7hwHkqIByimDG4m5IfQYDIgW/99BNQ5esKkCbcDhUduEI
-FrjELzAxaVQtjAPBeKCo+E2jtQvZTIhbQZbnbkj9e35ryAKh6yGLzL1CTsyejNOhl0xo6JVVTJF5tXEyTgC30iAIgz4Izi3BpK9bgJgMYCA0i5pgYb26wnOo
-i9MNLaYHIa4H7pCAlza+CXwaoEuA0LCYUAuTRrOr67C2JeCdLf0sak82zXFvRtOiYinYCQQ7G4FQF2jm+rdbSC7jHM3/X4lL9JZOgzPZUecoPw13ikJ3aKID
-3UDoYqbO7pSE7lBEFzAF7hTFCdUaxXTFNPbtb3Zgzp1pCSdnS7+jnYnG96TOx1TKWG03RU5NOycR9U6ilwlFj4DycoKIKTY80j52b+4UUF5xE71Na3pR3YdR
-IBhtdG51aau1kmC1VTYHvLmG1Hm1oyF1ARppSEvvHqFZ2HoRueXIltErw7ma7k8U7lSN7vBM5TEgdB3jrDsuozsd0yHG2T42UbjzMLrjL+3aCIQuEKfLqlKt
-mao/P9gV05gw1WoVAJownE9xrRxirqb3zyTy9OjDHrZHcwDytwWUnyVIXfIdGwOQvyugfJwgJZhCAkCfywPIzwoonyJIBUyhgEifZyJyXED5pwRpKJrCECL9
-CePuSQHllwnScDiFYQD6EvM8JaD8C4K24U+hmPAHXEBMAE4XlFJJNasoAkER0NYV3aiqBQNEvVjFGBCMASaq2gMqoz6NJgHTbA/fERYRMGEqltr8XtRB0oay
-Bvc3UtYgX02+jEl/cm/20quLeqPKzrWs+jd5wxyeC5t5oM0M7n2S417b6xiV1gooZwNU2nwfgLxJQHkboxJxqLSVcSEroLyDoG2qBa2iqTqg1WA00FhJxVoB
-BNWcvewMenMYKOoKZ+fROrLu1WwuhHVe7QhhXYBbCWFrxAqGbX2a4v81JizN4HKY5IfYO8aVt+s+ACR0YR4ABbrgMYDpSUUvGrt22UXNVAvWGgWEUokp2z5N
-La4BUfF/5VDdpZqqXlAD//6RuqyWZqDeUrEcOGf0W+pCJy3GQYDxRSjg+FL0+Sn1Yh5g/E5mX4E+RaUB7AYYX8rsdzO7IPBPKdJKbl/O7J9h9lAohSEAaQiX
-AIyvYPZR9GVPGuH+dzP7WmaPRFIYAZBWYw5gfJTZNzG7KKb4F4YN3H4Ps29h9mg0hVEASeb1b2L2bcwei6UwBiBtxWGA8Syz70CCA/MeIimcByBt541tYwtF
-JJguGDXdcsWzsaSKlZXL/eehIU9qK0P+D7Gs7PPC7FJKpbxSmAL0gtjVwqRarJVUwKJrS+fViZru/soY+hatrHobWICSMbEeRFPdiwgEERqNds6FaIkK/NMG
-ACetd4sU9nraIaA8GdAptRtAvl9AuRTQKY15FgWUKwTRIQAtszs4KaB8gGB6Sjf26m7JYqFS8zveb6keJpmSVtasKt4GmBUQk/63GkBmnN2s81GmpV75Bxyn
-18BoueTmo2VCV8qq+5/yDRyZXRRP8b8AAAD//2vAzjA=
+eNqsWH1wFOUZf57dy+1dcsndmz3UWqeHGCyhJpAoo0nL5EuKpDDNXogDVqZu7pbk5LJ37u1J0GLEgSpKq3ZKLTp0RP9omaJVlKLMWGnrKHZsRxQrjDojrQxD
+Z2ynOlRTp7Od593sxzWXwB396/be9/n8vc/H+7yLg1J3oK1+JAKC8lBN0FrzyTOpR79y7DXAWhDkGukeuSX4iLw7eC0I1sC1t3btuu/GSWAx0SMElA9Ih+TJ
+oARw9dmghPIeSQKwYutfbt/y3rGPgV2MAAHafVHqRQhYKyaG2zb9fvKsvVODtFUT6kdA+UWpC9D6+/InmXrvvq1+gqFQLxGEQ0TwSbZx+UvHjn/hJ9hjSxji
+BPsf+ffw2sNr3vYpfyo0j5R/a89FzdblS0tknw0tJNa9nPUn9x7fd/UVkfd8rBjuJNa+5mUL7tz87BE/66owNwvDxHr7mdue3l2f/tM0gJ4KH5JXhSUAeUX4
+XnkXfVk7v/uzHwkfBf/ql/Zx+FKStoekfXa6/93JFY9/5NteUjuPts/Q9hcPnN1xZ8fB5z0rl9ZeSlY++exN7KDa/LFf7jabsaOWrJyY3/HG0de/fvc0K+vr
+DsnbasnKLbWvyZP0Ze0/u3TuN7+z/FMfGvV1jaQn/uW7jm7e1nIGlIvRVfRwHXcgXLcR0Pr5tbm6HU3Zv/h4d9XxQ/jnV/f07Vr3zEG/jSfr+CHsrCMbF9w4
+929vbv70hI/1jM26fdHnO255tb/kENoinPUUZ92/dW//mZY/vD/NvVORJ+SWCNE3RySUj9KntSm+ekvyschHoMRRnNK0s4GcuPpE5EEEtF7YITf++fjpfwGL
+uwo/aOB4PtxACpvONH1mhN96wCbgEk411JKtyyZ/HPys8bmdU6wiD8NoI7GebPgVoLV77Qda+z+e+6WP9UCUu3ni9JXs+L4Hjvm1/ifK3Xw2SlozV7y395XJ
+x075WMOxfmJ98OBFjw29fPBtP+u6WJJY62PEevzzV4fv2n77D4DFhFKEYm/JaowCYF3sEUBr7hMP3fLpDXe8BEoM6zxKUiY/LB+ST8Y4GLGcAGg9eqSv5XDr
+h0eI2Ad8jUDUJ+P75e0yD0U5Qaj+cOzxt2ON2Z1EjT5q5Nrn/E4+Eaevd+IUSK813HP/vqd/8f2yxCfm7JeH5tCXMoeIM7qpGbqaDSxK5XTTyGUXDWt6anRM
+NTZ4X60pNS/qeaUJ0VfWejp9Kby005cpHZ2+uFoyzwdhW9KDibV1ejCwlnbPS9bc63nB5rd3rdLGhjWja7VqjGhmV6+R26AZUrKoW9/Oa4ZqZnKAeldSKxSz
+ZmKooI5oEwNGbjyjpRMrM2MZUwmhYH34tU1XxCb2/gaUmIA9c9E6cH3DlfjrxSdBuUzAnm7ECADDpOW4DbgBgBbbcD9aIxlztDjcmqrJjS26XTU35owN7q8D
+YgmGCQ4dgCtP4jjqeShLXgZyPd/JHUdjAFGJiTW+PoFOW2C3JUFgGQm9RoBOwWfraG9IQsEt8ehUdLaiHQS2VELRreHolGzW1g8Ca5YsXdvIMQc0u5H+cegB
+jW5MFAlne7UnZeYMAOjGAUTXX3ScmDo+N9ak83XcaHUMMJsGVEMVxwqu9MislGOFilH2i6BQkrJmQQmIAYAAArD6TgAlJKISF7DL5GTIvAQARAae74FZRWfN
+AkCVcNjB78DhN3ChZ2B0NFcwMQICRnxGRWaVVi1kUyLOBdkwJ0PmlYlzQ+YTXQpZ8Pwt5GHa1GV76CoTy1INqIZEVFWcjC3AsdQPQrsHgp0zGPPKHiDGfBiI
+M0mNktgqI4Znp33EODMCLqED1YUo4ziIF5A/tbNKNisKVZ54aFINDfEa6twl8XT/u8AvjW0LQWDzJXTvib574Zdor16KaqnRXDdGdW3cnKnO2SleUZTaLK0k
+vGkgwZGfKafTqqliPQhYXy5iSgRN1cpqDUl22ShfuCVOVajGFELawWRGLTZR9f5y/nL+VhSuZa2a5nvNeZjFS57d8CM8WJ2RAp0JginzQGDLqOE7IwM6EwLr
+oKbeQg3fmQnQGQHY5bQ3R5JGNLMbE3kjN76pGxMqpdVMAW0X4IpwtVla7UYcLX92JTR2WapSRVJL2CcXck+umU6uSURlsYCIcZq2WAsV4QUiKtfMcpqJjJ7W
+xjEEAobKnW2JWru+VWM2B37mhlRCVU1DKhFQriFVF9n/K7a0I1Xgv1rSZWbSozpNq1r/1ZJ28X/z3xVb6v85x6cuPd+ZLOreRd4ZpdGZmNltvSAwjfLamZHR
+GYnZWsrdVZTXzhCMzszLeuiy3kEXeWfKRWeoZS0Gb2wTY5paKBqa79qeN3IjhlYo8Gu7lTe0vGpofZAYVTN6YYZ6wEeuSo48WdRbp1S73e0y9yQOJAGU50VU
+DgvInFR9qRdAeUFE5RUBmYBxFADYb4cBlMMiKm8IyESMo4jIXqeW9IqIypsCskAojgFE9kfK9CMiKscEZDU1cawBYEeJ8g0RleMCsmBjHIMA7B2ifFNE5X0B
+rZw3R2LUm1cBMQo4kVKzWc0ooAQCSoCWruq5gpbKgaSnCxgGAcOA0ULmDo2qBwvFABPEwzlqJASMGqqpOaUlUTC1fAGDIGCwXKiVoFZFa/Pzn6u1GXwbY95Y
+PtOVtERqNW2dBJTes8vqcEloIoEqNTgJqkRct5dRtF0vojLgi7ZVNwEoK0VU1lC0CXa0DVG4DIio3CygZWipTD6j6YBmmYt7hkxKF1Mgasb0bXsMO4/rfonh
+dB6VI+vk88yVtYSqmspaIuBclbWywPKLrXzWsSXYFYzXr2kRFpiVtDTSqtPoRpwPj34AJSKicglVmKKZVk0tDfxNqXQwD8wqtjQezucSyV/FomYmx/vNJTyo
+e3p5a+u4CQAFtmQYAEXWdj8ABljbHQBYw1puBZgYVfV0bv16K50xtJTZp4KYzVKzGM9o6T6QVO9fErX1mqHpKQ3AymfyWjaja9CV5pZbG9WMmdFH+iDK/zom
+CiU2mpkc6hW5xvGwh7mrHKDl+dgOMDgXRRy8Cr3slptxGGBwAa1fg16Cy204D2DwKlq/jtZFkT9ny0v4+mJa/watBwJxDADIHbgQYPAaWu9Gr6/ISzn9dbR+
+Pa0Hg7y1yD2YBBjspvWVtC5Jcf74uoKv30Drq2k9FIpjCEBWuP0raX0NrYfDcQwDyEPYCTA4QOs3o4BttXcLcawFkNdyx9bQRhoFTKRyRd10GlH59iTllyz2
+vjs63LaV7/D+SGPquCtmvZrNDqupDYCuEKuQGtXSxawGmHbWEsPaSFF3/nXl9NWZMc1lIAHZ3MhykAxtIyIIiFBu0rDjvKJQ4A+9ABQKcTfnNlNXHxdR2eqr
+8lvmASjfE1G5z1fltxHl3SIqOwREOwDYdqpgW0VUHqfTR376bDfdSH4qovK8gIkNem6j7vghpfJFD4ZNpuYC1ZXNjGXMAjYADoiIMe85G5AWJ6ZyyCNwH79t
+gukQ2Q/bFSHEH8FFLW0/fZz3gGRoaiGnO1Vq6ibjHuiUjlCJEi1dyYsMf5S3T85n1sLZzYrq6pjmGVUS8dPB4ir+GwAA//8VOhFY
 `

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -27,7 +28,25 @@ func (h Helper) NewTarget(ctx context.Context) (Target, error) {
 	if !h.IsMember() {
 		return Target{}, errNoMember
 	}
-	return vat.Give(ctx, TargetFunc(func(_ context.Context, data []byte) ([]byte, error) { return data, nil })), nil
+	return target{}.Next(ctx)
+}
+
+func (h Helper) NewActor(ctx context.Context) (Target, error) {
+	if !h.IsMember() {
+		return Target{}, errNoMember
+	}
+	// The mailbox has room for all callers. Otherwise its limit would end a sweep before the nodes are saturated.
+	x, err := vat.SpawnActor[Target](h.Vat(), TargetMethods, func(context.Context, vat.Actor) (TargetServer, error) {
+		return target{}, nil
+	}, vat.Admitting(actors.Admission{Calls: MaxCallers}))
+	return vat.Give(ctx, x), err
+}
+
+type target struct{}
+
+func (target) Echo(_ context.Context, data []byte) ([]byte, error) { return data, nil }
+func (target) Next(ctx context.Context) (Target, error) {
+	return vat.Give(ctx, NewTarget(target{})), nil
 }
 
 func (h Helper) NewBroker(ctx context.Context, host string) (Broker, error) {
@@ -36,10 +55,9 @@ func (h Helper) NewBroker(ctx context.Context, host string) (Broker, error) {
 	}
 	vat.Go(ctx)
 	b := &broker{vat: h.Vat()}
-	at := vat.Bootstrap[Member](ctx, b.vat, transport.VatID(host))
-	defer at.Release()
+	b.host = vat.Bootstrap[Member](ctx, b.vat, transport.VatID(host))
 	for range stock {
-		b.targets = append(b.targets, at.NewTarget(ctx))
+		b.targets = append(b.targets, b.host.NewTarget(ctx))
 	}
 	for _, x := range b.targets {
 		if err := x.Resolve(ctx); err != nil {
@@ -52,6 +70,8 @@ func (h Helper) NewBroker(ctx context.Context, host string) (Broker, error) {
 
 type broker struct {
 	vat     *vat.Vat
+	host    Member
+	actor   Target // spawned on first use
 	targets []Target
 	proxies [stock]Target // a relay for each target, created on first use
 	relays  []*vat.Relay
@@ -75,7 +95,21 @@ func (b *broker) Proxy(context.Context) (Target, error) {
 	return b.proxies[b.next], nil
 }
 
+func (b *broker) Actor(ctx context.Context) (Target, error) {
+	if b.actor == (Target{}) {
+		x := b.host.NewActor(ctx)
+		if err := x.Resolve(ctx); err != nil {
+			x.Release()
+			return Target{}, fmt.Errorf("the host: %w", err)
+		}
+		b.actor = x
+	}
+	return b.actor, nil
+}
+
 func (b *broker) Shutdown() {
+	b.host.Release()
+	b.actor.Release()
 	for _, relay := range b.relays {
 		relay.End(errors.New("the benchmark has ended")) // Until then, it keeps its target.
 	}

@@ -22,11 +22,11 @@ type Node struct {
 
 // A run implements RunServer.
 type run struct {
-	vat              *vat.Vat
-	introducer, host Member
-	broker           Broker
-	direct, proxied  Target
-	introducerID     transport.VatID
+	vat                      *vat.Vat
+	introducer, host         Member
+	broker                   Broker
+	direct, proxied          Target
+	introducerNode, hostNode Node
 
 	latest atomic.Pointer[measurement] // see Progress
 }
@@ -37,30 +37,35 @@ func Prepare(ctx context.Context, v *vat.Vat, introducer, host Node) (Run, error
 		return Run{}, errors.New("a handoff needs three different nodes: this one as the recipient, an introducer and a host")
 	}
 	r := &run{vat: v, introducer: vat.Bootstrap[Member](ctx, v, introducer.ID), host: vat.Bootstrap[Member](ctx, v, host.ID)}
-	r.introducerID = introducer.ID
+	r.introducerNode, r.hostNode = introducer, host
 	r.broker = r.introducer.NewBroker(ctx, string(host.ID))
 	r.proxied = r.broker.Proxy(ctx)
 	r.direct, _ = r.broker.Get(ctx)
 	err := r.broker.Resolve(ctx)
-	if exc.TypeOf(err) == exc.Unimplemented { // The introducer also passes the host's error on.
-		old, probe := introducer, r.host.NewTarget(ctx)
-		if exc.TypeOf(probe.Resolve(ctx)) == exc.Unimplemented {
-			old = host
-		}
-		probe.Release()
-		err = fmt.Errorf("%s runs an earlier release, which has no benchmark", old.Name)
+	if exc.TypeOf(err) == exc.Unimplemented {
+		err = fmt.Errorf("%s runs an earlier release, which has no benchmark", r.outdated(ctx, r.host.NewTarget(ctx)))
 	}
 	if err == nil {
 		err = errors.Join(r.direct.Resolve(ctx), r.proxied.Resolve(ctx))
 	}
 	if err == nil && vat.HostOf(v, r.direct) != host.ID {
-		err = errors.New("this node cannot connect to the host, so its calls go through the introducer: vatnode ping says why")
+		err = exc.New(exc.Disconnected, "", "this node cannot connect to the host, so its calls go through the introducer: vatnode ping says why")
 	}
 	if err != nil {
 		r.Shutdown()
 		return Run{}, err
 	}
 	return vat.Give(ctx, NewRun(r)), nil
+}
+
+// outdated returns the name of the node that lacks a method, after the introducer has answered with unimplemented. That may
+// have been the host's error, which probe shows: it is the result of the same request to the host. outdated releases it.
+func (r *run) outdated(ctx context.Context, probe Target) string {
+	defer probe.Release()
+	if exc.TypeOf(probe.Resolve(ctx)) == exc.Unimplemented {
+		return r.hostNode.Name
+	}
+	return r.introducerNode.Name
 }
 
 func (r *run) Shutdown() {
@@ -72,18 +77,23 @@ func (r *run) Shutdown() {
 }
 
 func (r *run) Measure(ctx context.Context, op Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16,
-	rate uint32) (Result, error) {
+	rate uint32, steps uint8) (Result, error) {
 	switch {
-	case op > OperationProxiedReference || callers == 0 || callers > MaxCallers || nanoseconds > uint64(MaxDuration):
+	case op > OperationWaitingChain || callers == 0 || callers > MaxCallers || nanoseconds > uint64(MaxDuration):
 		return Result{}, fmt.Errorf("want a known operation, 1 to %d callers, and at most %v", MaxCallers, MaxDuration)
 	case uint64(callers)*uint64(size) > MaxBytes || calls > MaxCalls || rate > MaxRate:
 		return Result{}, fmt.Errorf("want at most %d bytes in flight, %d calls, and a rate of %d", MaxBytes, MaxCalls, MaxRate)
+	case op.IsChain() && (steps == 0 || steps > MaxSteps):
+		return Result{}, fmt.Errorf("want a chain of 1 to %d steps", MaxSteps)
 	}
 	payload := make([]byte, size)
 	m := newMeasurement(int(callers), time.Duration(nanoseconds), int64(rate), func(ctx context.Context) (Target, error) {
+		if op.IsChain() {
+			return r.chain(ctx, op, int(steps), payload)
+		}
 		return r.do(ctx, op, int(calls), payload)
 	})
-	m.vat, m.introducer = r.vat, r.introducerID
+	m.vat, m.introducer = r.vat, r.introducerNode.ID
 	r.latest.Store(m)
 	vat.Go(ctx)
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"capnproto.org/go/capnp/v3/exc"
+
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -19,8 +21,11 @@ func TestBounds(t *testing.T) {
 		callers, calls uint16
 		ns             uint64
 		size, rate     uint32
+		steps          uint8
 	}{
-		{op: OperationProxiedReference + 1, callers: 1},
+		{op: OperationWaitingChain + 1, callers: 1},
+		{op: OperationPipelinedChain, callers: 1},
+		{op: OperationWaitingChain, callers: 1, steps: MaxSteps + 1},
 		{callers: 0},
 		{callers: MaxCallers + 1},
 		{callers: 1, ns: uint64(MaxDuration) + 1},
@@ -28,7 +33,7 @@ func TestBounds(t *testing.T) {
 		{callers: 1, calls: MaxCalls + 1},
 		{callers: 1, rate: MaxRate + 1},
 	} {
-		_, err := new(run).Measure(t.Context(), c.op, c.callers, c.ns, c.size, c.calls, c.rate)
+		_, err := new(run).Measure(t.Context(), c.op, c.callers, c.ns, c.size, c.calls, c.rate, c.steps)
 		if err == nil || !strings.HasPrefix(err.Error(), "want ") {
 			t.Errorf("Measure(%+v) = %v", c, err)
 		}
@@ -42,6 +47,48 @@ func TestOnlyMembersGetUsage(t *testing.T) {
 	}
 }
 
+func TestOnlyMembersSpawnActors(t *testing.T) {
+	if _, err := (Helper{IsMember: func() bool { return false }}).NewActor(t.Context()); err != errNoMember {
+		t.Errorf("NewActor() = %v", err)
+	}
+}
+
+// An oldMember and an oldBroker are those of a release without chains.
+type (
+	oldMember struct{ Helper }
+	oldBroker struct{ *broker }
+)
+
+var errUnimplemented = exc.New(exc.Unimplemented, "", "no such method")
+
+func (oldMember) NewActor(context.Context) (Target, error) { return Target{}, errUnimplemented }
+func (oldBroker) Actor(context.Context) (Target, error)    { return Target{}, errUnimplemented }
+
+func TestPrepareChainsNamesOutdatedNode(t *testing.T) {
+	for _, old := range []string{"", "bob", "carol"} {
+		synctest.Test(t, func(t *testing.T) {
+			v, err := vat.New(vat.Config{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer v.Close()
+			helper := Helper{Vat: func() *vat.Vat { return v }, IsMember: func() bool { return true }}
+			r := &run{vat: v, host: NewMember(helper), introducerNode: Node{Name: "bob"}, hostNode: Node{Name: "carol"}}
+			defer r.Shutdown()
+			if old == "carol" {
+				r.host = NewMember(oldMember{helper})
+			}
+			r.broker = NewBroker(&broker{vat: v, host: r.host})
+			if old == "bob" {
+				r.broker = NewBroker(oldBroker{new(broker)})
+			}
+			if got, err := r.PrepareChains(t.Context()); got != old || err != nil {
+				t.Errorf("PrepareChains() = %q, %v, want %q", got, err, old)
+			}
+		})
+	}
+}
+
 // TestLostHostEndsRow loses the host's object during a row whose references are never called.
 func TestLostHostEndsRow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -50,21 +97,17 @@ func TestLostHostEndsRow(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer v.Close()
-		target, err := vat.Spawn[Target](v, TargetMethods, func() TargetServer { return echo{} })
+		direct, err := vat.Spawn[Target](v, TargetMethods, func() TargetServer { return target{} })
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &run{vat: v, direct: target, broker: NewBroker(&broker{vat: v, targets: slices.Repeat([]Target{NewTarget(echo{})}, stock)})}
+		r := &run{vat: v, direct: direct, broker: NewBroker(&broker{vat: v, targets: slices.Repeat([]Target{NewTarget(target{})}, stock)})}
 		defer r.Shutdown()
 		lost := errors.New("the host is lost")
-		time.AfterFunc(time.Second, func() { _ = vat.Stop(context.Background(), v, target, lost) })
-		got, err := r.Measure(t.Context(), OperationHandoff, 1, uint64(MaxDuration), 0, 0, 10)
+		time.AfterFunc(time.Second, func() { _ = vat.Stop(context.Background(), v, direct, lost) })
+		got, err := r.Measure(t.Context(), OperationHandoff, 1, uint64(MaxDuration), 0, 0, 10, 0)
 		if err == nil || !strings.Contains(err.Error(), lost.Error()) {
 			t.Errorf("Measure() = %+v, %v", got, err)
 		}
 	})
 }
-
-type echo struct{}
-
-func (echo) Echo(_ context.Context, payload []byte) ([]byte, error) { return payload, nil }

@@ -39,6 +39,12 @@ func (h Helper) Usage(ctx context.Context) (Usage, error) {
 	vat.Go(ctx)
 	u := usageOf(h.Vat())
 	u.Bytes = h.Bytes()
+	for _, p := range h.Vat().Proxied() {
+		// Only a program's own references have these two reasons, or the benchmark's proxy.
+		if p.Role == "proxy" && p.Calls > 0 && p.Reason != "relay" && p.Reason != "results" {
+			u.Proxied = append(u.Proxied, Proxied{Reason: p.Reason, Calls: p.Calls})
+		}
+	}
 	return u, nil
 }
 

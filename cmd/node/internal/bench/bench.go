@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -37,6 +38,11 @@ func Run(ctx context.Context, run benchmark.RunServer, nodes Nodes, opts Options
 func (b *runner) measureMode(ctx context.Context) (err error) {
 	if err := b.checkNodes(ctx); err != nil {
 		return err
+	}
+	if b.opts.load.Steps > 0 {
+		if outdated, err := b.prepareChains(ctx); err != nil || outdated != "" {
+			return cmp.Or(err, fmt.Errorf("%s runs an earlier release, which has no chains: upgrade it, or leave out --steps", outdated))
+		}
 	}
 	switch {
 	case b.opts.sweep:

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,22 +25,30 @@ type modelCluster struct {
 	lacksProgress bool   // The recipient's release reports its usage, but no progress.
 	fallsBackAt   uint16 // callers with which a quarter of the references go through the introducer
 
+	lacksChains    string // the node whose release has none
+	chainsFallBack bool   // With several callers, a quarter of the chains' references go through the introducer.
+	chainErr       error  // what Measure returns for a waiting chain
+
 	limitAt, failAt uint16 // callers with which the introducer reaches a limit, and with which Measure returns err
 	err             error
 
-	operations, limited uint64
+	operations, limited uint64 // A pipelined chain counts twice.
 }
 
 func (m *modelCluster) Measure(_ context.Context, op benchmark.Operation, callers uint16, ns uint64, _ uint32, calls uint16,
-	rate uint32) (benchmark.Result, error) {
+	rate uint32, steps uint8) (benchmark.Result, error) {
 	if callers == m.failAt {
 		return benchmark.Result{}, m.err
+	}
+	if op == benchmark.OperationWaitingChain && m.chainErr != nil {
+		return benchmark.Result{}, m.chainErr
 	}
 	if callers == m.limitAt {
 		m.limited++
 	}
 	alone := []time.Duration{
 		m.surcharge + time.Duration(1+calls)*m.roundTrip, m.roundTrip, 2 * m.roundTrip, time.Duration(1+2*calls) * m.roundTrip,
+		m.roundTrip * 3 / 2, time.Duration(2+steps) * m.roundTrip,
 	}[op]
 	perSecond := min(float64(callers)/alone.Seconds(), m.capacity)
 	took := uint64(float64(callers) / perSecond * 1e9)
@@ -51,6 +60,9 @@ func (m *modelCluster) Measure(_ context.Context, op benchmark.Operation, caller
 		r.P999, r.Max = 3*took, 4*took
 	}
 	m.operations += r.Count
+	if op == benchmark.OperationPipelinedChain {
+		m.operations += r.Count
+	}
 	if m.lacksProgress {
 		return r, nil
 	}
@@ -60,7 +72,7 @@ func (m *modelCluster) Measure(_ context.Context, op benchmark.Operation, caller
 			r.Begun, r.OnTime, r.BacklogGrew = r.Scheduled, r.Scheduled, true
 		}
 	}
-	if callers == m.fallsBackAt && op == benchmark.OperationHandoff {
+	if callers == m.fallsBackAt && op == benchmark.OperationHandoff || m.chainsFallBack && callers > 1 && op.IsChain() {
 		r.Count, r.Fallbacks = r.Count-r.Count/4, r.Count/4
 	}
 	return r, nil
@@ -71,6 +83,13 @@ func (m *modelCluster) Progress(context.Context) (benchmark.Result, error) {
 		return benchmark.Result{}, exc.New(exc.Unimplemented, "", "no such method")
 	}
 	return benchmark.Result{}, nil
+}
+
+func (m *modelCluster) PrepareChains(context.Context) (outdated string, err error) {
+	if outdated = cmp.Or(m.lacksChains, m.old); outdated == "alice" || m.lacksProgress {
+		return "", exc.New(exc.Unimplemented, "", "no such method")
+	}
+	return outdated, nil
 }
 
 func (m *modelCluster) Usage(context.Context) (recipient, introducer, host benchmark.Usage, err error) {
@@ -152,6 +171,32 @@ func TestBenchAnswers(t *testing.T) {
 		{"plain, old recipient", "", modelCluster{old: "alice"}, []string{"160.0 ms - -", "alice runs an earlier", "!error"}},
 		{"plain, old introducer", "", modelCluster{old: "bob"}, []string{"800 handoffs", "bob runs an earlier", "!error"}},
 
+		{"chains", "", modelCluster{}, []string{
+			"a chain of 2 steps to an actor takes 60.0 ms pipelined, and 160.0 ms waiting", "3 network hops instead of 8",
+			"2.0 times the CPU time of waiting: 200 µs instead of 100 µs for a chain, 64 at a time (alice + bob + carol)",
+			"pipelined chain 64 1066 60.0 ms", "waiting chain 1 6.00 160.0 ms",
+		}},
+		{"chains, longer", "--steps 8", modelCluster{}, []string{"800 handoffs per second", "8 steps", "400.0 ms waiting", "instead of 20"}},
+		{"chains, fallbacks", "", modelCluster{chainsFallBack: true}, []string{
+			"p99 160.0 ms That may be limited", "pipelined chains with 64 callers leaves out 533 more", "!network hops", "!CPU time",
+		}},
+		{"chains, refusing limit", "", modelCluster{chainErr: overloaded}, []string{
+			"800 handoffs", "pipelined chain 1", "64 callers of waiting chains reached a limit", "Limits.Calls allows 100", "!a chain of", "!error",
+		}},
+		{"chains, lost node", "", modelCluster{chainErr: lost}, []string{"ended early", "pipelined chain 1", "error: bob has given"}},
+		{"chains, old recipient", "", modelCluster{lacksChains: "alice"}, []string{"800 handoffs", "alice runs an earlier release, which has no chains", "!error"}},
+		{"chains, old host", "", modelCluster{lacksChains: "carol"}, []string{"carol runs an earlier release, which has no chains", "!pipelined", "!error"}},
+		{"steps, sweep", "--steps 3 --sweep", modelCluster{}, []string{
+			"a pipelined chain of 3 steps", "1 16 60.0 ms", "Capacity: 5000 chains per second", "CPU time per chain: alice (recipient) 100 µs", "!handoff",
+		}},
+		{"steps, sweep, fallbacks", "--steps 3 --sweep", modelCluster{chainsFallBack: true}, []string{"at least 16 chains", "16 of 99 references went"}},
+		{"steps, rate", "--steps 1 --rate 2000 --size 100", modelCluster{}, []string{
+			"2000 chains per second, as scheduled: p50 60.0 ms", "chain of 1 step (100 bytes", "!handoff",
+		}},
+		{"steps, rate, few callers", "--steps 16 --rate 4500", modelCluster{}, []string{"too few chains began", "with up to 256 callers"}},
+		{"steps, old recipient", "--steps 2 --sweep", modelCluster{lacksChains: "alice"}, []string{"error: alice runs an earlier", "--steps", "!CALLERS"}},
+		{"steps, old introducer", "--steps 2", modelCluster{lacksChains: "bob"}, []string{"error: bob runs an earlier", "!OPERATION"}},
+
 		{"sweep", "--sweep", modelCluster{}, []string{
 			"256 3200 80.0 ms 160.0 ms 240.0 ms 320.0 ms █", " 2048 5000 ", "! 4096 ", "stopped growing",
 			"Capacity: 5000 handoffs per second, with 512 callers: p50 102.4 ms",
@@ -206,6 +251,10 @@ func TestBenchAnswers(t *testing.T) {
 		{"size as a literal", "--size 0x400", modelCluster{}, []string{"1 call of 1024 bytes"}},
 		{"many calls", "--calls 1001", modelCluster{}, []string{"error: --calls 1001: want 0 to 1000"}},
 		{"no rate", "--rate 0", modelCluster{}, []string{"error: --rate 0: want 1 to"}},
+		{"no steps", "--steps 0", modelCluster{}, []string{"error: --steps 0: want 1 to 16"}},
+		{"many steps", "--steps 257", modelCluster{}, []string{"error: --steps 257: want 1 to 16"}},
+		{"steps and calls", "--steps 2 --calls 2 --sweep", modelCluster{}, []string{"error: give only one of --steps and --calls"}},
+		{"steps and size", "--steps 2 --size 100", modelCluster{}, []string{"error: --steps with --size needs"}},
 		{"two modes", "--rate 1 --sweep", modelCluster{}, []string{"error: give only one"}},
 		{"memory", "--size 1048576 --callers 33", modelCluster{}, []string{"too much memory", "at most 32 callers"}},
 	} {
@@ -229,6 +278,12 @@ func TestBenchJSON(t *testing.T) {
 		want    []string
 	}{
 		{"", modelCluster{}, []string{`"handoffs_per_s": 800, "p50_us": 80000, "p99_us": 160000, "p999_us": 240000, "max_us": 320000`}},
+		{"--steps 4", modelCluster{}, []string{
+			`"max_us": 320000, "limited_by_latency"`, `"operation": "handoff", "callers": 64, "size": 16, "calls": 1, "count"`,
+			`"operation": "waiting chain", "callers": 1, "size": 16, "calls": 1, "steps": 4`,
+		}},
+		{"", modelCluster{chainsFallBack: true}, []string{`"limited_by_latency": true, "rows"`, `"through_introducer": 533`}},
+		{"--steps 2 --sweep", modelCluster{}, []string{`"handoffs_per_s": 5000`, `"steps": 2, "capacity_callers": 512`}},
 		{"", modelCluster{old: "alice"}, []string{`"limited_by_latency": true`, "!p999_us", "!max_us", "!cpu_us"}},
 		{"", modelCluster{old: "bob"}, []string{`"cpu_us": { "alice": 50, "carol": 30 }`, "!introducer_bytes"}},
 		{"--sweep", modelCluster{limitAt: 4}, []string{`"capacity_callers": 2, "sweep_ended_by": "limit", "sweep_limit": "bob reached`}},

@@ -13,9 +13,9 @@ import (
 // pollInterval is the time between requests for the figures so far. Those of the last one remain if the recipient is lost.
 const pollInterval = time.Second
 
-// measureAtRate measures handoffs that begin on a schedule. After an error, it returns the figures so far.
+// measureAtRate measures handoffs or chains that begin on a schedule. After an error, it returns the figures so far.
 func (b *runner) measureAtRate(ctx context.Context) (string, error) {
-	b.logf("measuring %d handoffs per second for %v, after a warm-up", b.opts.load.Offered, b.opts.each)
+	b.logf("measuring %d %ss per second for %v, after a warm-up", b.opts.load.Offered, b.opts.load.noun(), b.opts.each)
 	warm, err := b.warmUp(ctx, b.opts.load)
 	if err != nil {
 		return "", err
@@ -30,8 +30,8 @@ func (b *runner) measureAtRate(ctx context.Context) (string, error) {
 	}
 	var headline, details string
 	if err != nil {
-		headline = fmt.Sprintf("The run ended early, after %d of %d handoffs, at %s per second%s",
-			row.Count, row.Scheduled, perSecond(row.Rate), row.percentiles())
+		headline = fmt.Sprintf("The run ended early, after %d of %d %ss, at %s per second%s",
+			row.Count, row.Scheduled, row.noun(), perSecond(row.Rate), row.percentiles())
 		if n := row.Begun - row.Count - row.Fallbacks; n > 0 {
 			details = fmt.Sprintf("The figures leave out %d more that had begun, but not ended.\n", n)
 		}
@@ -90,19 +90,19 @@ func (b *runner) judgeRate(row *Row, warm Row) (headline, details string) {
 	}
 	// The backlog also grows until the first handoffs end. If overload were the cause, the short warm-up would have been much faster.
 	if warm.P50 > float64(b.opts.each.Microseconds())/2 && row.P50 < 2*warm.P50 {
-		b.result.note("A handoff takes over half of --for, so a growing backlog can go unnoticed: try a longer --for.")
+		b.result.note("A %s takes over half of --for, so a growing backlog can go unnoticed: try a longer --for.", row.noun())
 		if row.BacklogGrew {
 			row.BacklogGrew, row.Rate = false, float64(row.Offered)*float64(row.Count)/float64(row.Scheduled)
 		}
 	}
 	if row.OnTime < row.Scheduled {
-		details = fmt.Sprintf("%d of %d handoffs began on time, %d late, and %d not at all, with up to %s (--callers).\n",
-			row.OnTime, row.Scheduled, row.Begun-row.OnTime, row.Scheduled-row.Begun, callersText(row.Callers))
+		details = fmt.Sprintf("%d of %d %ss began on time, %d late, and %d not at all, with up to %s (--callers).\n",
+			row.OnTime, row.Scheduled, row.noun(), row.Begun-row.OnTime, row.Scheduled-row.Begun, callersText(row.Callers))
 	}
 	b.result.RateReached = new(false)
 	switch {
 	case !benchmark.IsNearlyAll(row.OnTime, row.Scheduled):
-		return row.notReached("too few handoffs began on time"), details + sweepAdvice
+		return row.notReached("too few " + row.noun() + "s began on time"), details + sweepAdvice
 	case row.Fallbacks > 0:
 		return row.notReached(row.flaw()), details
 	case row.BacklogGrew:
@@ -138,7 +138,7 @@ func (r Row) asScheduled() string {
 	if math.Abs(r.Rate-float64(r.Offered)) < 0.005 {
 		rate = fmt.Sprint(r.Offered)
 	}
-	return rate + " handoffs per second, as scheduled" + r.percentiles()
+	return rate + " " + r.noun() + "s per second, as scheduled" + r.percentiles()
 }
 
 func (r Row) notReached(why string) string {

@@ -22,6 +22,7 @@ type Result struct {
 	// These are those of the headline's row of handoffs: with all callers, or the best step of a sweep.
 	Rate float64 `json:"handoffs_per_s,omitzero"`
 	latencies
+	Steps uint8 `json:"steps,omitzero"` // if each of those handoffs is that of a pipelined chain
 
 	// Each of these answers the question of one mode.
 	LimitedByLatency *bool   `json:"limited_by_latency,omitzero"`
@@ -32,7 +33,7 @@ type Result struct {
 	WinsFromCalls    *uint16 `json:"wins_from_calls,omitzero"`
 	RateReached      *bool   `json:"rate_reached,omitzero"`
 
-	Fallbacks uint64 `json:"through_introducer,omitzero"` // of all rows
+	Fallbacks uint64 `json:"through_introducer,omitzero"` // of all rows with the headline's operation
 
 	Rows  []Row    `json:"rows"`
 	Notes []string `json:"notes,omitzero"` // figures that are missing, and limits that were reached
@@ -58,11 +59,15 @@ func (res *Result) Text() string {
 // add appends a row to the results.
 func (res *Result) add(row Row) {
 	res.Rows = append(res.Rows, row)
-	res.Fallbacks += row.Fallbacks
+	if row.op == res.Rows[0].op {
+		res.Fallbacks += row.Fallbacks
+	}
 }
 
 // lead makes row the one that the JSON output begins with.
-func (res *Result) lead(row Row) { res.Rate, res.latencies = row.Rate, row.latencies }
+func (res *Result) lead(row Row) {
+	res.Rate, res.latencies, res.Steps = row.Rate, row.latencies, row.Steps
+}
 
 // note adds a line for the end of the output, unless it is there already.
 func (res *Result) note(format string, args ...any) {
@@ -88,6 +93,9 @@ type Row struct {
 	CPU             map[string]float64 `json:"cpu_us,omitzero"` // by the node's name
 	IntroducerBytes float64            `json:"introducer_bytes,omitzero"`
 	Limit           string             `json:"limit,omitzero"` // which limits of the runtime were reached, and where
+
+	// Proxied counts the calls whose results came back through the introducer during a row of pipelined chains.
+	Proxied uint64 `json:"proxied_calls,omitzero"`
 }
 
 // A schedule says how well a row with --rate has kept to its schedule.

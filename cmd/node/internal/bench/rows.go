@@ -11,7 +11,7 @@ import (
 )
 
 // operationNames has the name of each benchmark.Operation.
-var operationNames = []string{"handoff", "direct call", "proxied call", "proxied reference"}
+var operationNames = []string{"handoff", "direct call", "proxied call", "proxied reference", "pipelined chain", "waiting chain"}
 
 // Indexes of the nodes in the results of names and usage.
 const (
@@ -30,7 +30,7 @@ func (b *runner) warmUp(ctx context.Context, l load) (Row, error) {
 }
 
 func (b *runner) measure(ctx context.Context, l load, d time.Duration) (Row, error) {
-	r, err := b.run.Measure(ctx, l.op, l.Callers, uint64(d), l.Size, l.Calls, l.Offered)
+	r, err := b.run.Measure(ctx, l.op, l.Callers, uint64(d), l.Size, l.Calls, l.Offered, l.Steps)
 	if err != nil {
 		return Row{}, err
 	}
@@ -88,6 +88,9 @@ func (b *runner) addUsage(ctx context.Context, row *Row, before [3]benchmark.Usa
 		}
 	}
 	row.Limit = strings.Join(reached, ", and ")
+	if row.op == benchmark.OperationPipelinedChain {
+		b.addProxied(row, before[introducerNode], after[introducerNode])
+	}
 	return nil
 }
 

@@ -31,7 +31,7 @@ func (b *runner) measureCapacity(ctx context.Context) (string, error) {
 	if b.result.SweepEndedBy != "throughput" {
 		what = "Capacity: at least"
 	}
-	headline := fmt.Sprintf("%s %s handoffs per second, with %s%s", what, perSecond(best.Rate), callersText(best.Callers), best.percentiles())
+	headline := fmt.Sprintf("%s %s %ss per second, with %s%s", what, perSecond(best.Rate), best.noun(), callersText(best.Callers), best.percentiles())
 	return "\n" + b.result.headline(headline) + b.result.cpuText(best) + why + "\n", err
 }
 

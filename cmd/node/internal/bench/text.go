@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"text/tabwriter"
-
-	"github.com/vatwork/vatwork/internal/control/benchmark"
 )
 
 // title returns the beginning of the line above a table.
@@ -13,14 +11,14 @@ func (res *Result) title() string {
 	return fmt.Sprintf("%s gets objects of %s from %s", res.Recipient, res.Host, res.Introducer)
 }
 
-// fallbackText returns a sentence for the end of a headline, if references of any row weren't handed off.
+// fallbackText returns a sentence for the end of a headline, if references of its operation weren't handed off.
 func (res *Result) fallbackText() string {
 	if res.Fallbacks == 0 {
 		return ""
 	}
 	all := res.Fallbacks
 	for _, r := range res.Rows {
-		if r.op == benchmark.OperationHandoff {
+		if r.op == res.Rows[0].op {
 			all += r.Count
 		}
 	}
@@ -51,7 +49,7 @@ func (r Row) flaw() string {
 	return r.Limit
 }
 
-// cpuText returns the line with each node's CPU time for one handoff, if that was measured.
+// cpuText returns the line with each node's CPU time for one operation, if that was measured.
 func (res *Result) cpuText(row Row) string {
 	if row.CPU == nil {
 		return ""
@@ -64,21 +62,34 @@ func (res *Result) cpuText(row Row) string {
 		}
 		each = append(each, fmt.Sprintf("%s (%s) %s", name, []string{"recipient", "introducer", "host"}[i], text))
 	}
-	if row.Fallbacks > 0 {
+	if row.Fallbacks > 0 && !row.op.IsChain() {
 		return "CPU time per reference: " + strings.Join(each, ", ") + "\n"
 	}
-	return "CPU time per handoff: " + strings.Join(each, ", ") + "\n"
+	return "CPU time per " + row.noun() + ": " + strings.Join(each, ", ") + "\n"
+}
+
+// noun returns what a sweep or a schedule counts.
+func (l load) noun() string {
+	if l.op.IsChain() {
+		return "chain"
+	}
+	return "handoff"
 }
 
 // work describes what is done with each reference.
 func (l load) work() string {
-	if l.Calls == 0 {
+	size := counted(int64(l.Size), "byte", "bytes")
+	switch {
+	case l.op.IsChain():
+		return fmt.Sprintf("a pipelined chain of %s (%s in the last)", stepsText(l.Steps), size)
+	case l.Calls == 0:
 		return "no call"
 	}
-	return callsText(l.Calls) + " of " + counted(int64(l.Size), "byte", "bytes")
+	return callsText(l.Calls) + " of " + size
 }
 
 func callsText(n uint16) string   { return counted(int64(n), "call", "calls") }
+func stepsText(n uint8) string    { return counted(int64(n), "step", "steps") }
 func callersText(n uint16) string { return counted(int64(n), "caller", "callers") }
 
 func counted(n int64, one, several string) string {
