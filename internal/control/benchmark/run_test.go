@@ -53,6 +53,33 @@ func TestOnlyMembersSpawnActors(t *testing.T) {
 	}
 }
 
+// TestActorAdmitsManyCallers holds the actor up, while more calls arrive than a default mailbox takes.
+func TestActorAdmitsManyCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v, err := vat.New(vat.Config{ServerInterceptors: []vat.ServerInterceptor{
+			func(ctx context.Context, _ vat.ServerCall, next func(context.Context) error) error {
+				time.Sleep(time.Millisecond)
+				return next(ctx)
+			},
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer v.Close()
+		actor, err := Helper{Vat: func() *vat.Vat { return v }, IsMember: func() bool { return true }}.NewActor(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var last Target
+		for range 1100 {
+			last = actor.Next(t.Context())
+		}
+		if err := last.Resolve(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // An oldMember and an oldBroker are those of a release without chains.
 type (
 	oldMember struct{ Helper }

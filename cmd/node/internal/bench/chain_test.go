@@ -71,15 +71,6 @@ func TestChainActor(t *testing.T) {
 	})
 }
 
-// More chains than a default mailbox holds arrive at the same instant.
-func TestChainsFitMailbox(t *testing.T) {
-	simulateBench(t, func(t *testing.T, s simulatedBench) {
-		if r, err := s.run.Measure(t.Context(), benchmark.OperationPipelinedChain, 1500, 0, 16, 1, 0, 1); r.Count != 1500 {
-			t.Errorf("Measure() = %+v, %v", r, err)
-		}
-	})
-}
-
 // The references are handed off all the same, so only the introducer knows that the results take the long way.
 func TestChainsReportProxiedCalls(t *testing.T) {
 	simulateBench(t, func(t *testing.T, s simulatedBench) {
