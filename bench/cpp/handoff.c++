@@ -3,6 +3,7 @@
 //   handoff serve              the host
 //   handoff serve HOST         the broker, which passes on objects of the host
 //   handoff call BROKER        gets objects from the broker, and calls them
+//   handoff chain BROKER       calls foo, bar and creek; it waits for each result unless the size of its order is 0
 
 #include <deque>
 #include <kj/map.h>
@@ -127,6 +128,18 @@ capnp::RemotePromise<Peer::GetResults> ask(Peer::Client& broker, Source source) 
   return request.send();
 }
 
+struct LinkImpl final : Link::Server {
+  kj::Promise<void> bar(BarContext context) override {
+    context.getResults().setLink(kj::heap<LinkImpl>());
+    return kj::READY_NOW;
+  }
+
+  kj::Promise<void> creek(CreekContext context) override {
+    context.getResults().setText(context.getParams().getText());
+    return kj::READY_NOW;
+  }
+};
+
 // A host makes new objects. A broker has a stock of them.
 struct PeerImpl final : Peer::Server {
   kj::Promise<void> echo(EchoContext context) override {
@@ -151,6 +164,11 @@ struct PeerImpl final : Peer::Server {
     return kj::READY_NOW;
   }
 
+  kj::Promise<void> foo(FooContext context) override {
+    context.getResults().setLink(link);
+    return kj::READY_NOW;
+  }
+
   kj::Promise<void> stock(StockContext context) override { return fill(context.getParams().getCount()); }
 
   kj::Promise<void> fill(size_t count) {
@@ -163,6 +181,7 @@ struct PeerImpl final : Peer::Server {
 
   kj::Maybe<Peer::Client> host;
   std::deque<Echo::Client> objects;
+  Link::Client link = kj::heap<LinkImpl>();  // A broker has that of its host.
 };
 
 void serve(kj::AsyncIoContext& io, kj::StringPtr host) {
@@ -173,6 +192,7 @@ void serve(kj::AsyncIoContext& io, kj::StringPtr host) {
   if (host.size() > 0) {
     own.host = bootstrapOf(rpc, host);
     KJ_ASSERT_NONNULL(own.host).whenResolved().wait(io.waitScope);
+    own.link = KJ_ASSERT_NONNULL(own.host).fooRequest().send().wait(io.waitScope).getLink();
   }
   printAddress(vat.address);
   readLines(io, noCalls);
@@ -186,7 +206,36 @@ kj::Promise<void> handoff(Peer::Client& broker, kj::ArrayPtr<const kj::byte> dat
   });
 }
 
-void call(kj::AsyncIoContext& io, kj::StringPtr address) {
+capnp::RemotePromise<Link::BarResults> bar(Link::Client on) {
+  auto request = on.barRequest();
+  request.setText("first");
+  return request.send();
+}
+
+kj::Promise<void> creek(Link::Client on) {
+  auto request = on.creekRequest();
+  request.setText("water");
+  return request.send().then([](auto&& response) { KJ_REQUIRE(response.getText() == "water"); });
+}
+
+// Like the other systems, a chain keeps its references until creek has returned.
+kj::Promise<void> chain(Peer::Client& broker, bool waits) {
+  auto first = broker.fooRequest().send();
+  if (!waits) {
+    auto second = bar(first.getLink());
+    auto last = creek(second.getLink());
+    return last.attach(kj::mv(second), kj::mv(first));
+  }
+  return first.then([](auto&& fromFoo) {
+    auto rest = bar(fromFoo.getLink()).then([](auto&& fromBar) {
+      auto last = creek(fromBar.getLink());
+      return last.attach(kj::mv(fromBar));
+    });
+    return rest.attach(kj::mv(fromFoo));
+  });
+}
+
+void call(kj::AsyncIoContext& io, kj::StringPtr address, bool runsChains) {
   Vat vat(io);
   auto rpc = capnp::makeRpcClient(vat);
   auto broker = bootstrapOf(rpc, address);
@@ -194,6 +243,7 @@ void call(kj::AsyncIoContext& io, kj::StringPtr address) {
   host.getEcho().whenResolved().wait(io.waitScope);
   printAddress(address);
   readLines(io, [&](Order order) {
+    if (runsChains) return Callers(order, [&]() { return chain(broker, order.size != 0); }).run(io);
     if (order.callers == 0) {  // The next order needs that many objects.
       auto stock = broker.stockRequest();
       stock.setCount(order.calls);
@@ -209,8 +259,8 @@ void call(kj::AsyncIoContext& io, kj::StringPtr address) {
 
 int main(int argc, char* argv[]) {
   return runPeer([&](kj::AsyncIoContext& io) {
-    if (argc == 3 && kj::StringPtr(argv[1]) == "call") {
-      call(io, argv[2]);
+    if (argc == 3 && kj::StringPtr(argv[1]) != "serve") {
+      call(io, argv[2], kj::StringPtr(argv[1]) == "chain");
     } else {
       serve(io, argc == 3 ? argv[2] : "");
     }

@@ -119,3 +119,11 @@ func TestSavings(t *testing.T) {
 		t.Errorf("%v: %.300s", err, svg)
 	}
 }
+
+func TestTextShowsRestarts(t *testing.T) {
+	var out strings.Builder
+	err := Text(&out, []suite.Row{{Bench: "chain", System: "go-capnp", Micros: 500, Restarts: 2}})
+	if want := "go-capnp (failed rounds: 2)  500"; err != nil || !strings.Contains(out.String(), want) {
+		t.Errorf("want %q in %s, error %v", want, &out, err)
+	}
+}

@@ -14,7 +14,7 @@ var columns = []struct {
 	of   func(suite.Row) string
 }{
 	{"what", suite.Row.What},
-	{"system", func(r suite.Row) string { return r.System }},
+	{"system", system},
 	{"µs/op", func(r suite.Row) string { return micros(r.Micros) }},
 	{"least–most", func(r suite.Row) string { return micros(r.Least) + "–" + micros(r.Most) }},
 	{"p50", func(r suite.Row) string { return micros(r.P50) }},
@@ -29,6 +29,13 @@ var columns = []struct {
 	{"× gRPC", func(r suite.Row) string { return ratio(r, "grpc") }},
 	{"× protoactor", func(r suite.Row) string { return ratio(r, "protoactor-go") }},
 	{"× vatwork", func(r suite.Row) string { return ratio(r, "vatwork") }},
+}
+
+func system(r suite.Row) string {
+	if r.Restarts > 0 {
+		return fmt.Sprintf("%s (failed rounds: %d)", r.System, r.Restarts)
+	}
+	return r.System
 }
 
 func micros(us float64) string {

@@ -41,16 +41,21 @@ func (s *benchRun) addCpp(ctx context.Context, all ...cppCalls) {
 	}
 }
 
+// hasCppHandoffs reports whether the C++ library can do handoffs. If not, it prints what to install.
+func (s *benchRun) hasCppHandoffs(ctx context.Context) bool {
+	has := cpp.HasHandoffs(ctx)
+	if !has {
+		s.report("to measure handoffs of the C++ library of Cap'n Proto, build its version 2: see bench/README.md")
+	}
+	return has
+}
+
 // addCppHandoffs adds handoffs of the C++ library, if it can do them.
 func (s *benchRun) addCppHandoffs(ctx context.Context) {
 	row := func(callers int) Row {
 		return Row{System: cppSystem, Transport: string(systems.TCP), Mode: mode(callers), Case: "handoff", Processes: 3}
 	}
-	if !s.selects(row(1)) && !s.selects(row(64)) {
-		return
-	}
-	if !cpp.HasHandoffs(ctx) {
-		s.report("to measure handoffs of the C++ library of Cap'n Proto, build its version 2: see bench/README.md")
+	if !s.selects(row(1)) && !s.selects(row(64)) || !s.hasCppHandoffs(ctx) {
 		return
 	}
 	program := must(cpp.Build(ctx, "handoff"))

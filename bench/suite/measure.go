@@ -31,6 +31,8 @@ type subject struct {
 	whole func(context.Context) (round, error)
 	// profile, if not nil, starts profiles of a round.
 	profile func() (stop func() error, err error)
+	// restart, if not nil, replaces the processes of a system that is known to crash.
+	restart func() error
 
 	rounds []round
 	err    error
@@ -52,6 +54,25 @@ func mode(callers int) string {
 
 // maxOps limits the operations in a slice, and thereby the latencies in memory.
 const maxOps = 1 << 22
+
+// maxAttempts is how often a subject that can restart tries one round.
+const maxAttempts = 5
+
+// measureWithRestarts is like measure, but repeats a failed round on new processes if s can restart. It reports each such failure.
+func (s *subject) measureWithRestarts(ctx context.Context, d time.Duration, report func(error)) error {
+	for attempt, done := 1, len(s.rounds); ; attempt++ {
+		err := s.measure(ctx, d)
+		if err == nil || s.restart == nil || ctx.Err() != nil || attempt == maxAttempts {
+			return err
+		}
+		s.rounds = s.rounds[:done] // A process may have crashed just after the round. Ratios need one round of each subject.
+		s.row.Restarts++
+		report(err)
+		if err := s.restart(); err != nil {
+			return err
+		}
+	}
+}
 
 // measure runs s for about d, after a warm-up of a fifth of d. It returns when the processes are idle again.
 func (s *subject) measure(ctx context.Context, d time.Duration) error {

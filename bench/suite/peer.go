@@ -16,13 +16,14 @@ import (
 
 // A role says what a peer serves.
 type role struct {
-	System    string
-	Transport systems.Transport
-	Host      string // the address of the host, for a broker or idle connections; otherwise ""
-	Idle      int    // how many idle connections to the host the peer opens; if it is not 0, the peer serves nothing
-	HasActors bool   // System is one of systems.Runtimes
-	Workload  int    // if not 0, the peer runs this one of workloads.All(Size), counted from 1
-	Size      int    // Config.Many
+	System     string
+	Transport  systems.Transport
+	Host       string // the address of the host, for a broker or idle connections; otherwise ""
+	Idle       int    // how many idle connections to the host the peer opens; if it is not 0, the peer serves nothing
+	HasActors  bool   // System is one of systems.Runtimes
+	RunsChains bool   // The peer calls the broker at Host.
+	Workload   int    // if not 0, the peer runs this one of workloads.All(Size), counted from 1
+	Size       int    // Config.Many
 }
 
 func overTCP(system *systems.System) role { return role{System: system.Name, Transport: systems.TCP} }
@@ -89,6 +90,9 @@ func servePeer(argument string) {
 		runtime := must(systems.Runtimes[r.System]())
 		caller = &actorPeer{Runtime: runtime, host: r.Host, size: r.Size, counters: map[[2]int][]systems.Counter{}}
 		server = &systems.Server{Addr: runtime.Addr(), Close: runtime.Close}
+	case r.RunsChains:
+		alice := dialChains(r)
+		caller, server.Close = alice, alice.Close
 	case r.System == grainSystem:
 		caller = serveGrains()
 	default:

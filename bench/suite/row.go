@@ -36,6 +36,8 @@ type Row struct {
 	Offered float64 `json:"offered_per_s,omitempty"`
 	// Ratios compares the row with the other systems in its group, by their names: see Over.
 	Ratios map[string]float64 `json:"ratios"`
+	// Restarts counts the rounds that failed, and were repeated on new processes. The numbers leave them out.
+	Restarts int `json:"restarts,omitempty"`
 	// Error says why the subject failed. A failed subject has no numbers.
 	Error string `json:"error,omitempty"`
 }

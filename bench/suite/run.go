@@ -42,6 +42,7 @@ var Benches = []Bench{
 	{"deployed", "calls and messages on nodes: by name and to durable objects, with metrics and with traces", 70, setUpDeployed},
 	{"overload", "calls that compute for 5 ms, one at a time, with a timeout of 250 ms", 60, setUpOverload},
 	{"data", "calls with 64 KiB and 1 MiB each way, and a stream of 64 KiB pieces", 50, setUpData},
+	{"chain", "foo, bar and creek, each called on the result of the previous one, which a third vat hosts", 40, setUpChain},
 	{"handoff", "a capability of a third vat arrives, is called once, and is released", 50, setUpHandoff},
 	{"savings", "one reference and its calls, with a handoff and through a proxy", 40, setUpSavings},
 	{"scenario", "a promise, pipelined calls, a handoff under embargo, and every release", 15, setUpScenario},
@@ -113,7 +114,7 @@ func (s *benchRun) measure(ctx context.Context) error {
 		for i := range s.subjects {
 			x := s.subjects[(i+n)%len(s.subjects)] // each round begins with another subject
 			if x.err == nil {
-				x.err = x.measure(ctx, s.cfg.For)
+				x.err = x.measureWithRestarts(ctx, s.cfg.For, func(err error) { s.report("%s has failed, and restarts: %v", x.row.What(), err) })
 			}
 			if ctx.Err() != nil {
 				return context.Cause(ctx)

@@ -156,17 +156,20 @@ func spawnServer(v *vat.Vat) (capnp.Client, error) {
 type peerServer struct {
 	host  client // null if this is the host
 	stock []capnp.Client
+	link  capnp.Client // see foo
 }
 
 // newPeerServer makes a host, or a broker for a host. It takes ownership of host.
 func newPeerServer(host client) capnp.Client {
 	p := &peerServer{host: host}
-	return capnp.NewClient(server.New(implement(serveEcho, servePush, serveCompute, p.get, p.addStock), nil, p))
+	all := append(implement(serveEcho, servePush, serveCompute, p.get, p.addStock), server.Method{Method: fooMethod, Impl: p.foo})
+	return capnp.NewClient(server.New(all, nil, p))
 }
 
 // Shutdown implements server.Shutdowner.
 func (p *peerServer) Shutdown() {
 	_ = p.host.Close()
+	p.link.Release()
 	for _, x := range p.stock {
 		x.Release()
 	}

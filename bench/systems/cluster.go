@@ -22,6 +22,7 @@ func serveMember(t Transport, host string) (*Server, error) {
 		return nil, err
 	}
 	p, name := newHost(), "host"
+	p.vat = node.Vat()
 	if isBroker {
 		name, err = "broker", p.use(ctx, node.Vat(), nodes.Find[wire.Peer](node.Node, hostName))
 	}

@@ -43,7 +43,8 @@ type peer struct {
 	vat  *vat.Vat
 	make func() (wire.Echo, error)
 	host wire.Peer
-	bla  wire.Bla // of the host
+	bla  wire.Bla  // of the host
+	link wire.Link // see Foo
 
 	stock    []wire.Echo
 	promised map[uint32]capnp.Resolver[wire.Bla]

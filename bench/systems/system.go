@@ -48,6 +48,8 @@ type Object interface {
 	Compute(ctx context.Context, d time.Duration) error
 	Get(ctx context.Context, source wire.Source) (Object, error)
 	Stock(ctx context.Context, n int) error
+	// Chain calls foo, bar on its result, and creek on that of bar. If it waits, each call follows the previous one's result.
+	Chain(ctx context.Context, waits bool) error
 }
 
 // Held has callers, connections or vats that are closed together.

@@ -72,6 +72,7 @@ func (s vatwork) serve(t Transport, host string) (*Server, error) {
 		if host != "" {
 			return wire.NewPeer(p), p.use(ctx, v, bootstrap[wire.Peer](ctx, v, host))
 		}
+		p.vat = v
 		if !s.hasActors {
 			return wire.NewPeer(p), nil
 		}

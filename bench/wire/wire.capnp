@@ -29,6 +29,19 @@ interface Peer extends(Echo) {
 
   subscribe @4 (to :Echo) -> ();
   # Calls the subscriber once, and then stays open without sending anything.
+
+  foo @5 () -> (link :Link);
+  # Returns the first link of a chain, which is the host's, and always the same.
+}
+
+interface Link {
+  # Like Bla and Bar, but no vat returns early for it.
+
+  bar @0 (text :Text) -> (link :Link);
+  # Returns a new Link.
+
+  creek @1 (text :Text) -> (text :Text);
+  # Returns text.
 }
 
 enum Source {

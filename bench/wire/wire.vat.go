@@ -147,6 +147,14 @@ func (x Peer) Subscribe(ctx context.Context, to Echo) error {
 	return ref.Run(c)
 }
 
+// Returns the first link of a chain, which is the host's, and always the same.
+func (x Peer) Foo(ctx context.Context) (link Link) {
+	c := ref.Begin(ctx, x.Ref, &peer_foo, capnp.ObjectSize{}, 0)
+	link = Link{Ref: c.Ref(0)}
+	c.Send()
+	return link
+}
+
 // Returns data.
 func (x Peer) Echo(ctx context.Context, data []byte) (dataResult []byte, err error) {
 	return Echo(x).Echo(ctx, data)
@@ -175,6 +183,8 @@ type PeerServer interface {
 	Fulfill(ctx context.Context, number uint32) error
 	// Calls the subscriber once, and then stays open without sending anything.
 	Subscribe(ctx context.Context, to Echo) error
+	// Returns the first link of a chain, which is the host's, and always the same.
+	Foo(ctx context.Context) (link Link, err error)
 }
 
 // NewPeer returns a reference to a new object, which runs its calls one at a time.
@@ -240,6 +250,85 @@ func PeerMethods(all []ref.Method, s PeerServer) []ref.Method {
 				return err
 			}
 			return s.Subscribe(ctx, to)
+		}),
+		ref.Handle(&peer_foo, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			link, err := s.Foo(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, link.Ref)
+			return r.Err()
+		}),
+	)
+}
+
+// Like Bla and Bar, but no vat returns early for it.
+type Link struct{ ref.Ref }
+
+// Returns a new Link.
+func (x Link) Bar(ctx context.Context, text string) (link Link) {
+	c := ref.Begin(ctx, x.Ref, &link_bar, capnp.ObjectSize{PointerCount: 1}, len(text))
+	c.Params().SetText(0, text)
+	link = Link{Ref: c.Ref(0)}
+	c.Send()
+	return link
+}
+
+// Returns text.
+func (x Link) Creek(ctx context.Context, text string) (textResult string, err error) {
+	c := ref.Begin(ctx, x.Ref, &link_creek, capnp.ObjectSize{PointerCount: 1}, len(text))
+	c.Params().SetText(0, text)
+	r := c.Wait()
+	defer c.End()
+	return r.Text(0), r.Err()
+}
+
+// LinkServer has the methods of an object.
+type LinkServer interface {
+	// Returns a new Link.
+	Bar(ctx context.Context, text string) (link Link, err error)
+	// Returns text.
+	Creek(ctx context.Context, text string) (textResult string, err error)
+}
+
+// NewLink returns a reference to a new object, which runs its calls one at a time.
+func NewLink(s LinkServer) Link {
+	return Link{Ref: ref.New(LinkMethods(nil, s), s)}
+}
+
+// LinkMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func LinkMethods(all []ref.Method, s LinkServer) []ref.Method {
+	return append(all,
+		ref.Handle(&link_bar, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			p := c.Params()
+			text := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			link, err := s.Bar(ctx, text)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, link.Ref)
+			return r.Err()
+		}),
+		ref.Handle(&link_creek, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			text := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			textResult, err := s.Creek(ctx, text)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(textResult))
+			r.SetText(0, textResult)
+			return r.Err()
 		}),
 	)
 }
@@ -552,6 +641,9 @@ var (
 	peer_bla       = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 2, InterfaceName: "wire.capnp:Peer", MethodName: "bla"}
 	peer_fulfill   = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 3, InterfaceName: "wire.capnp:Peer", MethodName: "fulfill"}
 	peer_subscribe = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 4, InterfaceName: "wire.capnp:Peer", MethodName: "subscribe"}
+	peer_foo       = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 5, InterfaceName: "wire.capnp:Peer", MethodName: "foo"}
+	link_bar       = capnp.Method{InterfaceID: 0xb7648c0a2d4a8bfd, MethodID: 0, InterfaceName: "wire.capnp:Link", MethodName: "bar"}
+	link_creek     = capnp.Method{InterfaceID: 0xb7648c0a2d4a8bfd, MethodID: 1, InterfaceName: "wire.capnp:Link", MethodName: "creek"}
 	bla_bar        = capnp.Method{InterfaceID: 0xae62e9a78d1982d9, MethodID: 0, InterfaceName: "wire.capnp:Bla", MethodName: "bar"}
 	bar_creek      = capnp.Method{InterfaceID: 0xfd49d6f5a581435c, MethodID: 0, InterfaceName: "wire.capnp:Bar", MethodName: "creek"}
 	counter_add    = capnp.Method{InterfaceID: 0xfd048595bc628a33, MethodID: 0, InterfaceName: "wire.capnp:Counter", MethodName: "add"}
@@ -567,27 +659,30 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqkV29sHFcRn9k9e+/fcn5ZW2kqgusjrbCFTWwTIC6pD5dgHFrwueoHKiLYO2/sI+e7Y/cONy7BslEJDQ2yUyy1hqpNIGpDCm2kuNCIohoRpeELCkmgqZSq
-DSBISEVxYgSBdNF7d+/2rXevBvXbamfeb2Z+M29m3sb31SUCnepaFaTko3X19sevfH1XfvkT84B1IGlv1N+nler3gGw/cmY0fvWOV94CEpEdJUDtbmVaO1Gv
-AGiL9Se1zYoCYA99MLHnzWcvngXSgAB1SKW7lYuAWqfSC2hvu904eKXhvb8U5QvKZUAtw+R17f9++bu/mZgR5W+y8weY/M+fW1pueOGB05BsQAQIUHlr8Dqg
-dp7J3/PSoetPnW+/Vj5Pxd0tQQkhYMvPvXL5VDj4F08Yfw9Oa2qQaoaC/aidC64FsE/84rOvfaclfk20sz70KqB2OkjtSMpfdX1v6O2KvOzobIg6GgqNA9oX
-37qQfrlpbo8IcCpEA90dogCNocWj1vGehx1HtcXQEgTsY09fXXhb2vJt8eAys3yYHWz69a4D2m0vHhIZag9Tw28w+YD9s5FM+k97xfNGmDK0LkzlSz94ccxa
-97UzAkPbw4yhk0uPLTwz+IdnBeTuuXAYAbUBdvSTqVf/+anSx+aFo7PhNfToA1pD+8annzwCJCK5yL0Q3q9NhVkVhCcB7fPT6/Y9dSn1E08WboQntBNMcTHc
-r12iX/ZNO8/86OzcN/YBiVVDbY38lsFSf669YHz67OGJ10X59gilikSo/At3Th1a/t3ADY+xqciENhCh6lsj/doY/bI/emH2M/+57fi0CHY0Qnk1GFjXfVd+
-+uj1iW+K8ksRmtDHmbx7b+rncw8GvMa2R+e1c8zY6chJbSBKjX3kWPxAasP6b0FSqyZpNroEqG2NUrDjo8/FryzsfhKIxsUPRa9DwP5j5z3zd9y//6pwsHsx
-KtEcldjJ1M1PLD78/t/vFRX+FWVJ/DFT2HfgYPTe7x+7IZrepNL6uETlf7vl+d6D3fH5quHudpVVx9BXn99/dDh72BPf59UJbZ1KYZrUfm2LSq/P61NHRo7N
-TLvIekilZG5RWXy/ih8J5fVnynLmw5R6GQL2zNUnTtkz57z1cVg9qH2FWRlT+7U5+mV/qXWh43s/XP4HkEbu7ONqmDp792u3Zx7ZtnamLCmX8nl1DWVhH3Ng
-PGMaHxrPmGh0pPVCrgDJWxCFVre5TWgYm9qEAu/sEYq4PS4UWWtcKIJb+wTGWuJCYOu3xbamR/OxQcMwe+/Jl8y0ofRldaVPNyfvzJdyRcNU7sqP2JVvCwCY
-u9RRkHMFj+89DG8QMRmV64QejLzZkmQbSGSrgk5/xdzRl8a757/4GNlMZe0KStXeiryJkpY+kEiTEjPSo/kExgolazSBk+n8WKFUNBI4iFj1rC5X6KFuAPeO
-O0d/dlCADYO6qY9ZAMmAHAAIIABR2wCSQRmTjRLGhvWijipIqIKDK62EUPQxq0qB7LUyZFilbBGtd2FlyLBipWyxlhlKw7sMhkO8QzAVlrmWaOfLAMmojMmb
-JLTHMmkzbxlpiOVzwxYGQcKgn0UO11t2fBWjLgbE9IoaVMGTblbWtBYbWS3yOYp8YJLZOEjkQVqLfEQin4VkVxdIZIzWIp+CyMcd0em5exWUqxMO+SgjA7RO
-tyjozDDks4p0DoFEWhVlxCgmsNkq5tM7E6iksnoCJ3eUsjsy2WwCbauUstJmJgVoJDAZEHuBcP0oCzQ+T9T0Z8eIUeRlIWarx6mKXotdd4w5/QQQYyvy5QKT
-/XJV1eBZoBa4wVZahhtkTG6UELGRNnnSTv99QMbkhyVktxmJECAiAYxljR1F3/pxWVN87wVTYdyWGXBfvy6HgeY07Wq1zXCMmH+RCjosdFkoUWmlvNkq1XY2
-ldVXS1auNJYyzNq+cojaKaIaTooEM3HHDC1FJM5MKWfD39oqCaiUs1/L+H/i4jA1W4VLy9MqFB8N31ZRTlbl4hkbBpuZOdHrmx2v5aJPzVZtyj5wlQZdq4iq
-ikO9huUKwAeMDxXv7K1McNbxUAIgm+LMufYuAJTIrW0AKJP1PQAYIE1dAErOGC+3odho3ir2pvOFjGE1F/VM1nEBc4UeBoyG1yTdFqi9AOuwfElGvg0TQjtl
-naKkdNM9o6E3V+jpy+pVSIlD9mX1jpRu8pTXGmpF4/4iRkHC6Iq64ecrl9/LOVfgtVDzMugmEmen8rkMLiS5aPnxo5sOP3yvR77AE9LF+GlOm4ax048h3fQJ
-QDc72IFVJ39tkkQI/8nvqKy2xvwPVjxrTDXdldUSnJ2RP0iQvzxIMs53Rv7mQP62IJu7+M7IXxNInw1A3w0tbWxnVPTh4QQ2F/NFPUtXR92y3FQj90M2fOiu
-eNihDw/zHisyscZhAnO+ncwF0FyjkYlKrt7qh+LqE74wLFg+vGolrpAtedc0xQeFVdnKnulW4jOu1rBlWh5jsg9OZUbVjo0m0G+wiKGN5gvWOyaDgdQcKy4t
-3w10pYbvWKGPJ+f685co8idn9fqPm5kiX/aq7zbxrUV7AX2IeRy9Kz/SwU6v2guymZzhe0tdEP69wFFxTR8vwqr33AJwCOGPZuRv5CohVkEfz9W4pIph1s6Y
-1cGOuu7ZikKrqtScyisU+W0Tme1zmJ1Ml9WRCLnz7gQrQStE/jcAAP//t8ViuA==
+eNqsWHFwFGcV/97ehb3k7rL3sTANHTsxJzAmmkgSUUlNc6QiBqnmwvQPsah7lyU5udydt3empNhM4lQsJQ6lRSWWoWCZFqnSzEBrmeK0ThmKM4yjoAIOtUVr
+LdKxBBBB03Ped/ftfpvdI+3Q/27uve/33vu99733vV1UMyvibQ4OK0SKHqiYVfjshfvXp68sHSdQQSS1zrda3Sv/iHgKj5zoD1+649Q7hPo9lhIBdcw3qlb4
+ZEJU8B1V1+OvQs/HIxvf3n/uJKEhIKQCUHrYd46A+i1fB4HCitv13RdCH/q1KL/iO09A3cvkFY3/feXR3w5tEeWNlXj+dSZ/88uTV0LP3/c7Eg0BEOJFeaLy
+OgF1XiXKq1/cc/3J042Xi+dR3KpVSkC8Bc8zp84fq/L9wxHGV6pG1bsqUbOrciOo7VW3EFI48qsvvfqDuvBl0c4DVWcIqEuq0I4k/1PTNlW+W5IXHb1WxQKt
+GiRQOPfO2fgrc7dtFAGa/RjoGwxgTuVLE8ahts2Wo2q9f5J4CweeunTwXan9IfHgGj9apn48OPc363epCw/vERna5kfDXUzeVfhlXyL+xibx/HE/MjTC5JM/
+PTxgzNtwQmDoiJ8xdHRy+8Gnu/+6X0BunfJXAQF1gh39XOzMfz6f/8y4cPSafzYeTeyI/X2D//jbQjQX/WeItyA9WrPg/gcXXhW9rQ+gt2cZ5NRDKxqrNvc+
+58hKPjCqzg2gOg1sVDX8Vbj61Z1XP3Zu/w9FsF0BpObuAIJtWL3qiT+Hm/8iyk8zY2NMPglfq5n9wsibopwGMSdHmPyxe06NZGNLXhblXcFJAuoUk9+nhhoX
+PfX4PkL9ks3Zh4Nb1cVBluLgMIHC6dF5Y0++FfuFI6qJ4JC6ninmg8vVHfirULPuxM9ObvvuGKGKafVs8PcMFq1efl7/wsm9Q6+JclqNUR9h8nvuHNlz5Y9d
+Uw5ji6uH1Clm7FpwuVpXjcY+ffbhL/5v4aFREUyvRormVSNYy+oLz/34+tD3RPmOaqQoyuStm2IvbHvA6zRGlXH1wWp2TaqPqlPM2KcOhHfF5t/2fRJVzVJc
+piCf1xjYof5nwhcOfudxQlUubleuE2/hb82rxu+4d+sl4WBrXpGwEusVPBm7dedLmz/yp02iws8VVqoaUxjbtTtw92MHpkTTbyl4C3ag/F8ffrZjd2t43DTc
++rrC7kDPt5/dOtGb3OuILxgaUo8rCHNMWa5eVLBJvDayr+/AllEbWe0hJPMic+LQy+F9lWnt6aKc+bA4dJ54C1su7TxW2PIHZ32sCe1WF4RQsS60XO3CX4Vv
+1B9s+skTV/5N6BzubDRUhc7e9ertiUdW3LKlKCle2LHQbGRhaQgdGExk9U8MJrKgN8W1TCpDovMBhIa+tEFoi+0Nwm1c0iBU++I2oaKbw0LFNYaFiqjvFOhb
+EBairFuhLIv3p5VuXc8qKxOpdR2r0vlsXJc7k5rcqWWH70znUzk9K69M9xVKvw1CCAsAXSeeVMYRTRsD7QaIBjwVwuwBPmRotIFIdJkM1lyB1MSLg63jX99O
+l6CsUQbJnCnAhwet6yQSnSsrerw/HQElkzf6IzAcTw9k8jk9At0ApmcVqUwbukG4d9w5/LMJAeZ3a1ltwCAk6vV4CfECITTYQEjU54HoHAmUXi2nQZBIECQW
+rjQdQtYGDJMCj9NKj27kkzkwbsJKj24o+WSunBmk4SaD4RA3CKbEMtcS7XyTkGjAA9EaCQoDiXg2behxoqRTvQb4iAQ+N4scrqPo+AxGbQyI6RU1UMGRblbb
+WIs1rBb5+wH4Q4FOhIlE92At8qcB8DcA3d5CJDqGtcinP/AxT0fwXF4GjznZgY9wmsA6XSODNbuBz2ga7SES7ZKhwhzOwIcxbUfMZlnu03MRqDVy6fi6CMix
+pBaB4bX55NpEMhmBgpGPGfFsIkZAj4C8Np2OQNQr9g/hgiJPyICDF/yzqU/P8cIR89lm1U2HwRoCKFbbIQDKtIzawDxu2TQ1eJ7QAjdYj4U63wPRRRIAzMHB
+QBvxv496IPpJCdh9ByoECEAJKEl9bc61wmzWZNebw1QYw0UG7Be0xWKgNo59r7wZjqG4l7Ggw0L3CEUsTZfXGvnyzsaS2kzJSuUHYnq2vK8conyKUMNKkWAm
+bJnBggRqjZ5iNtytzZCAUlG7NZX3ExeHKdtMbFqOZiK7aLg2k2KyStdPn99dy8yJXt9qee3JudSsadPjAldq4eWKyFTs6dANWwAuYHzsmGCz7Fykzfk3PT4u
+Kl8kqOFaJOLASSZS64BaT5dyVcLBbFViPSXwVYLt28faN980gK8UtBlb5gJs33yLAL4u0HnYvoOyHNOyEaiNZ3V9nfORgAYcicY/m2Ja1u3CiUHm9HtzECAS
+BKaFZgNwZdLU+CCYtIG53zemwjhwa3jvPSgOUabfCTq8392MHUdPNCuj9FTF2pgDEiF0cZgx09hCCEh0QQMh4KG3tRECXjq3hRA5pQ8WZ6rSnzZyHfF0JqEb
+tTktkbRuEqQybQwYdKdJfBajPS+rRb4fAl8EKcVarCjVm1hnpCOVaetMaiakxCE7kxrLW6lzvW+q+PlSSp354Aq8ysr2dC0L1NogXGrMhuRxSwmuDBY/fKUF
+vrtS2sL4cbuJRYa0rEsAWlYs2xvck/IkiRDuT1xLZab3+nuw4nivm+ku7VDEWo74Lg586abRMF+O+LoNfK2mS1r4csQXacCNmeDKXNfAliNZ6+2NQG0undOS
+uCNphmGnGrgfHt2F7pKHTVpvL+9dIhOzLSYg5TqQbQC1ZeaxqGRrWW4otnHnCsOC5T2pXOIyybxzH5FdUMypKE4EuxJvS+XejEzLYczjglPq/eVjwwS6vY/E
+0PrTGeOGyWAgZV9HNi3XVWu6huvrSF6Z7rOuP/8IA/xri3n9B7MJ3NbZzmJ+pRA/KmAvWJnucxku6b4mdnrGXpBMpHT32SJCuPcCS8X2iHIizHjPDUIsQvj3
+IuCfh0xCjIw2mCpzSWU9Wz5jRhM7artn0wrNVCn7uJymyG+byGynxexwvKgOVMid82k7HbRE5P8DAAD//yGMgds=
 `
