@@ -112,7 +112,9 @@ func (s *Session) Usage() []Usage {
 	limits := &s.vat.cfg.Limits
 	most := amount{s.ownCalls(), s.ownBytes()}
 	for _, a := range s.byAccount {
-		most = amount{max(most.calls, a.used.calls), max(most.bytes, a.used.bytes)}
+		if !a.isStream {
+			most = amount{max(most.calls, a.used.calls), max(most.bytes, a.used.bytes)}
+		}
 	}
 	return []Usage{
 		{"Questions", s.otherQuestions(), limits.Questions},

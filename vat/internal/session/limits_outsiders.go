@@ -16,6 +16,8 @@ type payer struct {
 	session *Session
 	account rpc.Account // 0 for the peer
 	used    amount      // only of an outsider
+
+	isStream bool // It has a two-party peer's stream items, which only leftToOthers limits.
 }
 
 // accounts is the part of a load that a member has passed on for outsiders.
@@ -76,6 +78,16 @@ func allowance(limit, halfPool, others int) int {
 	return min(limit, max(halfPool-others/2, limit-others))
 }
 
+// leftToOthers returns how much of a node's share c must leave free, if it is a two-party peer's stream item. No credit bounds
+// such items, and the pool of outsiders is too small for a few uploads. So they may fill the share, but each stream leaves as
+// much as it uses, up to a reserve. The largest streams are then refused first.
+func (c *charge) leftToOthers() int {
+	if !c.isStream {
+		return 0
+	}
+	return min(c.used.bytes+int(c.bytes), c.session.vat.cfg.Limits.PeerBytes/64)
+}
+
 // outsiderWith describes an outsider that has used up its allowance.
 func outsiderWith(allowance, limit int) string {
 	if allowance < limit {
@@ -87,8 +99,12 @@ func outsiderWith(allowance, limit int) string {
 // addToAccount adds c to its account if sign is 1, and removes it if sign is -1.
 func (c *charge) addToAccount(sign int) {
 	s := c.session
-	add := func(to amount) amount { return amount{to.calls + sign, to.bytes + sign*c.callBytes()} }
-	s.byAccount[c.account], c.used, s.allAccounts = c.payer, add(c.used), add(s.allAccounts)
+	add := func(to amount) amount { return amount{to.calls + sign, to.bytes + sign*int(c.bytes)} }
+	all := s.allAccounts
+	if !c.isStream {
+		all = add(all)
+	}
+	s.byAccount[c.account], c.used, s.allAccounts = c.payer, add(c.used), all
 	if c.used.calls == 0 {
 		delete(s.byAccount, c.account)
 	}
