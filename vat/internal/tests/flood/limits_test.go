@@ -435,7 +435,8 @@ var wireTrials = map[string]trial{
 	}},
 	"MaxQueuedBytes": {wire: transport.Limits{MaxQueuedBytes: 1 << 16}, flood: func(a *arena) {
 		a.stuck.hold()
-		a.repeat(20, func(i uint32) []byte { return call(i, object, methodEcho, make([]byte, 1<<12)) })
+		// Mallory is a member, so larger results would be refused before they overflow the queue.
+		a.repeat(160, func(i uint32) []byte { return call(i, object, methodEcho, make([]byte, 1<<9)) })
 		<-a.mallory.done
 	}},
 	"TraverseBytes": {wire: transport.Limits{TraverseBytes: 64 << 10, MaxDepth: 1 << 30}, uncounted: true, flood: func(a *arena) {
