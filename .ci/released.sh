@@ -2,7 +2,7 @@
 # and the long checks use its functions, too.
 
 # The commits whose data, messages, packages and programs have to keep working.
-readonly releases=(c995e72 7a80b8e af17e0dc 72be20ea ec9d1115 f3336923 e613751a a6802420 c421609b eee9e38f 9260b684 ca282cb8 9fb844f4 1e88c640)
+readonly releases=(c995e72 7a80b8e af17e0dc 72be20ea ec9d1115 f3336923 e613751a a6802420 c421609b eee9e38f 9260b684 ca282cb8 9fb844f4 1e88c640 6ee9e7d3)
 # The quick checks compare with the oldest and the two newest, and the long ones with all.
 readonly newest_releases=("${releases[@]: -2}")
 # What they import, and we no longer do.

@@ -27,7 +27,7 @@ import (
 
 // releases are the commits whose nodes and data have to keep working, oldest first. .ci/released.sh has the same list.
 var releases = []string{"c995e72", keysRelease, "af17e0dc", "72be20ea", "ec9d1115", "f3336923", messagesRelease, turnsRelease, refreshRelease,
-	grantsRelease, originsRelease, listenRelease, storesRelease, backlogRelease}
+	grantsRelease, originsRelease, listenRelease, storesRelease, backlogRelease, markerRelease}
 
 // keysRelease is the first release with objects by key. It has no StartWrite, feeds or reminders with names.
 const keysRelease = "7a80b8e"

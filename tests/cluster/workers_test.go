@@ -230,6 +230,7 @@ func TestHostsWorkersWithRelease(t *testing.T) {
 	programs := map[string]string{
 		today: buildFarmProgram(t), originsRelease: buildOldFarmProgram(t, originsRelease), listenRelease: buildOldFarmProgram(t, listenRelease),
 		storesRelease: buildOldFarmProgram(t, storesRelease), backlogRelease: buildOldFarmProgram(t, backlogRelease),
+		markerRelease: buildOldFarmProgram(t, markerRelease),
 	}
 	for _, c := range []struct {
 		nodes, workers string
@@ -243,7 +244,9 @@ func TestHostsWorkersWithRelease(t *testing.T) {
 		{today, storesRelease, []string{storesRelease, today}},
 		{backlogRelease, today, []string{backlogRelease, today}},
 		{today, backlogRelease, []string{backlogRelease, today}},
-		{today, today, []string{originsRelease, listenRelease, storesRelease, backlogRelease, today}},
+		{markerRelease, today, []string{markerRelease, today}},
+		{today, markerRelease, []string{markerRelease, today}},
+		{today, today, []string{originsRelease, listenRelease, storesRelease, backlogRelease, markerRelease, today}},
 	} {
 		t.Run(fmt.Sprintf("nodes=%s,workers=%s", c.nodes, c.workers), func(t *testing.T) {
 			f := newFarm(t, programs[c.nodes])
