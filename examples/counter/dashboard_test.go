@@ -14,7 +14,7 @@ import (
 	"github.com/vatwork/vatwork/nodetest"
 )
 
-// TestDashboardAfterAliceHasLeft follows the README, and opens Carol's dashboard only after Alice has exited.
+// TestDashboardAfterAliceHasLeft opens Carol's dashboard only after Alice has exited.
 func TestDashboardAfterAliceHasLeft(t *testing.T) {
 	longtests.Slow(t)
 	longtests.Extra(t)
