@@ -60,7 +60,7 @@ type Close struct{}
 //
 // While the actor is open, one goroutine reads (read.go) and another writes (outbox.go). Neither waits for the other,
 // so reading continues even if the peer does not read. On Stopping the connection is closed, and both goroutines exit.
-// An Abort's frame is still written, for at most CloseGrace.
+// An Abort's frame is still written, for at most CloseGrace. Only a vat's graceful stop can prolong that.
 //
 // Low-level: A vat spawns its transport actors itself. Programs choose a [Network].
 type Actor struct {
@@ -110,6 +110,9 @@ func NewActor(conn Conn, up Upcall, limits Limits) actor.Producer {
 	limits = limits.withDefaults()
 	a := &Actor{conn: conn, up: up, grace: limits.CloseGrace, stream: streamOf(conn), done: make(chan struct{}), directions: 2}
 	a.outbox.init(conn, limits.MaxQueuedBytes)
+	if a.stream != nil {
+		a.outbox.added = a.stream.out.written.Load()
+	}
 	if _, ok := up.(Lender); ok {
 		a.loan = loanOf(a.stream)
 	}
@@ -216,7 +219,10 @@ func (a *Actor) Abort(frame []byte) {
 		_, _ = a.outbox.add(frame, nil) // An Abort may exceed the limits.
 	}
 	a.outbox.end()
-	a.closeInGraceLocked(net.ErrClosed)
+	a.closeInGraceLocked(func() {
+		a.linger()
+		a.close(net.ErrClosed)
+	})
 }
 
 func (a *Actor) stop() {
@@ -241,19 +247,19 @@ func (a *Actor) directionEnded(failure error) {
 	if isPanic(failure) { // The peer has nothing to explain.
 		a.closeLocked(failure)
 	} else if failure != nil {
-		a.closeInGraceLocked(failure)
+		a.closeInGraceLocked(func() { a.close(failure) })
 	}
 	if a.directions--; a.directions == 0 {
 		a.closeLocked(net.ErrClosed)
 	}
 }
 
-// closeInGraceLocked closes the connection after CloseGrace, so that the peer can close it first.
+// closeInGraceLocked calls closeConn after CloseGrace, so that the peer can close it first.
 // If we closed it while bytes of the peer are unread, TCP would drop what is still on its way to
 // the peer. The caller must hold a.mu.
-func (a *Actor) closeInGraceLocked(cause error) {
+func (a *Actor) closeInGraceLocked(closeConn func()) {
 	if a.deadline == nil && a.state != actorClosed {
-		a.deadline = time.AfterFunc(a.grace, func() { a.close(cause) })
+		a.deadline = time.AfterFunc(a.grace, closeConn)
 	}
 }
 

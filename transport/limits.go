@@ -23,6 +23,7 @@ type Limits struct {
 	// overhead is up to 25%.
 	MaxQueuedBytes int // bytes queued for a peer that does not read; beyond: the connection closes with a *SlowPeerError. 256 MiB
 
+	// In a vat's graceful stop, a peer that is still taking results gets longer than CloseGrace.
 	CloseGrace time.Duration // time for the peer to close its side after an Abort or a failed write; beyond: the connection is closed. 1s
 
 	// KeepAlive is the idle time before the first TCP keepalive probe, and the interval between the three probes, so a

@@ -27,6 +27,7 @@ type outbox struct {
 	owned     []ownedFrame // frames in queue, or being written, that have an owner
 	frames    int          // number of frames in queue, or being written
 	bytes     int          // size of these frames
+	added     uint64       // size of all frames so far, including those that the connection wrote before the outbox existed
 	room      sync.Cond    // bytes may have fallen
 
 	share   *budget.Share // of the peer; may be nil
@@ -80,6 +81,12 @@ func (o *outbox) size() (frames, bytes int) {
 	return o.frames, o.bytes
 }
 
+func (o *outbox) total() uint64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.added
+}
+
 // add queues frame, and returns how many bytes wait. The frame belongs to owner, unless owner is nil. The error is a *SlowPeerError.
 func (o *outbox) add(frame []byte, owner Owner) (bytes int, err error) {
 	o.mu.Lock()
@@ -93,6 +100,7 @@ func (o *outbox) add(frame []byte, owner Owner) (bytes int, err error) {
 	o.queue = append(o.queue, frame)
 	o.frames++
 	o.bytes += len(frame)
+	o.added += uint64(len(frame))
 	if isFair := o.count(); o.bytes > o.limit || !isFair {
 		err = &SlowPeerError{Queued: o.bytes, Limit: o.limit, IsUnfair: !isFair}
 	}

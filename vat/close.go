@@ -9,7 +9,10 @@ import (
 
 // Close stops the vat immediately: its sessions, its network and its goroutines. Calls in flight fail as disconnected;
 // use Shutdown to drain them. Local calls on plain objects go on. Close does not wait for objects' methods, including Shutdown. It is idempotent.
-func (v *Vat) Close() error { return v.closing() }
+func (v *Vat) Close() error {
+	v.stop.EndLinger()
+	return v.closing()
+}
 
 func (v *Vat) close() error {
 	v.stop.NoteClose()

@@ -20,9 +20,19 @@ type pageConn struct {
 	sent   atomic.Int64 // bytes so far
 	gotten atomic.Int64 // how many of the sent bytes have certainly reached the page
 
+	textSent atomic.Int64  // bytes of messages so far, without their frames' headers
+	over     chan struct{} // closed when the page has answered lastPing, or is no longer read
+	setOver  func()        // idempotent
+
 	mu        sync.Mutex  // held by a write, which ends with a frame
 	frames    []byte      // belongs to send
 	isPinging atomic.Bool // a ping waits for mu
+}
+
+func newPageConn(joins bool) *pageConn {
+	c := &pageConn{joins: joins, over: make(chan struct{})}
+	c.setOver = sync.OnceFunc(func() { close(c.over) })
+	return c
 }
 
 // These are the first byte of a frame: see RFC 6455.
@@ -62,7 +72,7 @@ func (c *pageConn) send(text []byte, ends []int) error {
 		*buffer, c.frames = c.frames, nil
 		framePool.Put(buffer)
 	}()
-	begin := 0
+	begin, before := 0, c.textSent.Load()
 	for _, end := range ends {
 		first := begin
 		for begin < end {
@@ -73,7 +83,7 @@ func (c *pageConn) send(text []byte, ends []int) error {
 			c.frames = appendFrame(c.frames, c.frameKind(begin == first, next == end), text[begin:next])
 			begin = next
 			if len(c.frames) >= maxFrame {
-				if err := c.flush(); err != nil {
+				if err := c.flush(before + int64(begin)); err != nil {
 					return err
 				}
 			}
@@ -82,12 +92,13 @@ func (c *pageConn) send(text []byte, ends []int) error {
 			c.frames = appendFrame(c.frames, textFrame|lastFrame, nil)
 		}
 	}
-	return c.flush()
+	return c.flush(before + int64(begin))
 }
 
-func (c *pageConn) flush() error {
+func (c *pageConn) flush(textSent int64) error {
 	_, err := c.Write(c.frames)
 	c.frames = c.frames[:0]
+	c.textSent.Store(textSent)
 	return err
 }
 
@@ -131,6 +142,8 @@ func (c *pageConn) ping() {
 func (c *pageConn) answered(ping []byte) {
 	if n, err := strconv.ParseInt(string(ping), 10, 64); err == nil {
 		c.gotten.Store(min(n, c.sent.Load()))
+	} else if string(ping) == lastPing {
+		c.setOver()
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 )
 
 // An outbox has the messages that the page has still to get. Any goroutine may send, and one calls next.
@@ -22,6 +24,9 @@ type outbox struct {
 	counted  int    // bytes of text and ends that the account has
 	writing  int    // the same for the last result of next
 	isClosed bool
+
+	added   int64        // bytes of all messages so far
+	results stop.Results // All messages count as results: values for callbacks have been accepted, too.
 }
 
 func newOutbox(a *account, limit int, end context.CancelCauseFunc) *outbox {
@@ -37,7 +42,10 @@ func (o *outbox) send(write func([]byte) []byte) bool {
 	if o.isClosed {
 		return false
 	}
+	before := len(o.text)
 	o.text = write(o.text)
+	o.added += int64(len(o.text) - before)
+	o.results.Add(len(o.text)-before, true)
 	o.ends = append(o.ends, len(o.text))
 	memory := outboxMemory(cap(o.text), o.ends)
 	o.account.add(memory - o.counted)
@@ -81,6 +89,13 @@ func (o *outbox) isLarge() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.counted+o.writing > exemptBytes
+}
+
+// totals describes all messages so far.
+func (o *outbox) totals() (bytes int64, results stop.Results) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.added, o.results
 }
 
 // close refuses further messages. next still returns the earlier ones.

@@ -27,7 +27,7 @@ func serveSocket(w http.ResponseWriter, r *http.Request, s *session) error {
 		http.Error(w, http.StatusText(http.StatusNotImplemented), http.StatusNotImplemented)
 		return errors.New("the middleware around the handler hides the connection: give its ResponseWriter a method Unwrap")
 	}
-	conn := &pageConn{joins: r.URL.Query().Has("join")} // The npm package vatwork adds that to the URL.
+	conn := newPageConn(r.URL.Query().Has("join")) // The npm package vatwork adds that to the URL.
 	c, err := websocket.Accept(&hijacker{w, conn}, r, &websocket.AcceptOptions{
 		InsecureSkipVerify: true, // ServeHTTP has checked the origin.
 		OnPongReceived:     func(_ context.Context, ping []byte) { conn.answered(ping) },
@@ -46,27 +46,23 @@ func serveSocket(w http.ResponseWriter, r *http.Request, s *session) error {
 	defer reading.Wait()
 	left := make(chan struct{})
 	reading.Go(func() {
-		defer close(left)
+		defer conn.setOver()
 		s.guard(func() { s.end(s.receiveAll(c)) })
+		close(left)
+		if s.hasStopped() { // A closed session takes the page's releases for faults.
+			discardAll(c)
+		}
 	})
 	s.watch(conn)
 
-	if context.Cause(s.ctx) == errStopping {
+	if s.hasStopped() {
 		s.sendBacklog(left)
 	}
 	s.close(context.Cause(s.ctx))
-	defer context.AfterFunc(s.account.expelled, func() { // Its buffers can't wait for the farewell.
-		if s.outbox.isLarge() {
-			_ = conn.Close()
-		}
-		select {
-		case <-written:
-		case <-time.After(shortFarewell):
-		}
-		if s.account.isCharged() {
-			_ = conn.Close()
-		}
-	})()
+	defer context.AfterFunc(s.account.expelled, func() { s.hurry(conn, written) })()
+	if s.hasStopped() {
+		s.linger(conn, written)
+	}
 	select {
 	case <-written:
 	case <-time.After(farewell):
@@ -77,6 +73,23 @@ func serveSocket(w http.ResponseWriter, r *http.Request, s *session) error {
 		return nil
 	}
 	return err
+}
+
+// hasStopped reports whether the node's stop has ended the session.
+func (s *session) hasStopped() bool { return context.Cause(s.ctx) == errStopping }
+
+// hurry closes the connection of an expelled page, whose buffers can't wait for the farewell.
+func (s *session) hurry(conn *pageConn, written <-chan struct{}) {
+	if s.outbox.isLarge() {
+		_ = conn.Close()
+	}
+	select {
+	case <-written:
+	case <-time.After(shortFarewell):
+	}
+	if s.account.isCharged() {
+		_ = conn.Close()
+	}
 }
 
 // receiveAll handles the messages of the page, until the connection or the session ends.

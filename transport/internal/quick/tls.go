@@ -24,10 +24,10 @@ type TLS struct {
 }
 
 const (
-	// pieceBytes is how much is encrypted for one system call. The peer decrypts one piece while this side encrypts the next.
-	pieceBytes = 128 << 10
+	// PieceBytes is how much is encrypted for one system call. The peer decrypts one piece while this side encrypts the next.
+	PieceBytes = 128 << 10
 	// maxRecordBytes bounds the queue. Only a peer that asks for new keys again and again, and never reads, can fill it.
-	maxRecordBytes = pieceBytes + pieceBytes/4
+	maxRecordBytes = PieceBytes + PieceBytes/4
 	// goodbyeWait is how long CloseWrite waits for the peer, as in crypto/tls.
 	goodbyeWait = 5 * time.Second
 )
@@ -78,7 +78,7 @@ func (c *TLS) write(p []byte, to func([]byte) (int, error)) (n int, err error) {
 	defer c.mu.Unlock()
 	for n < len(p) {
 		if c.ahead == 0 {
-			c.ahead = min(len(p)-n, pieceBytes)
+			c.ahead = min(len(p)-n, PieceBytes)
 			c.records.hold(c.ahead)
 			if _, err := c.Conn.Write(p[n : n+c.ahead]); err != nil {
 				c.ahead = 0

@@ -8,7 +8,8 @@
 //  2. What is served. Package policy decides that for local calls, and admit.go carries out its verdicts. passes.go tells
 //     the reconnecting references of other vats how long they may call.
 //  3. What the stop waits for. survey.go finds the calls, cleanups.go tracks Shutdown methods, and peers.go asks other
-//     stopping vats, with the messages in status.go. pages.go ends the subscriptions of web pages.
+//     stopping vats, with the messages in status.go. pages.go ends the subscriptions of web pages, and linger.go
+//     keeps connections open for their last results.
 //  4. The result. leftover.go describes the work that was cut off, and losses.go what was dropped or refused.
 //
 // The engine doesn't import this package: it calls a [Sequence] as its engine.Stopper. The stop in turn sees calls only as

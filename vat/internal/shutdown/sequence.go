@@ -43,7 +43,7 @@ type Config struct {
 	Driver     *driver.Driver // the engine's loop and sessions
 	Supervisor *actors.Supervisor
 
-	Close  func() error    // closes the vat at once
+	Close  func() error    // closes the vat, and waits for its lingering connections
 	Closed context.Context // is done when the vat closes
 
 	HeldCalls       func() Held   // describes the calls that wait at relays, in a turn
@@ -69,9 +69,10 @@ type Sequence struct {
 	drain  *session.Drain
 
 	passes
-	cleanups cleanups
-	losses   losses
-	peers    peers
+	cleanups  cleanups
+	lingering lingering
+	losses    losses
+	peers     peers
 
 	servesAll, keepsDormant atomic.Bool // The stages set them: see policy.State.
 
@@ -91,10 +92,12 @@ var _ engine.Stopper = (*Sequence)(nil)
 // New returns the stop sequence of a vat. The caller must make it the engine's Stopper.
 func New(cfg Config) *Sequence {
 	d := cfg.Driver
-	return &Sequence{
+	q := &Sequence{
 		cfg: cfg, engine: cfg.Engine, loop: d.Loop, core: d.Core, drain: &d.Core.Drain,
 		participants: map[*stop.Participant]struct{}{},
 	}
+	q.lingering.ctx, q.lingering.end = context.WithCancelCause(context.Background())
+	return q
 }
 
 // Join implements stop.Sequence.

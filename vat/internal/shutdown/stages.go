@@ -56,7 +56,7 @@ func (r *run) stages() []stage {
 		// The shards are released, the last messages delivered, and handoffs accepted. A silent peer can use up the time.
 		{serves: duringWork | noActivation, start: r.shardsReleased, until: r.isDone, by: forAll, finish: r.countLosses},
 
-		// Step 4: close the sessions, and wait for the Shutdown methods of plain objects.
+		// Step 4: close the sessions, and wait for the Shutdown methods of plain objects. Slow peers get their results until forWork.
 		{phase: stop.Stopped, serves: duringWork | noActivation, start: r.closeVat, by: forAll},
 	}
 }

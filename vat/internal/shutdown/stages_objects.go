@@ -146,7 +146,7 @@ func (r *run) closeVat(ctx context.Context) <-chan struct{} {
 			r.unstopped = errors.Join(r.unstopped, fmt.Errorf("the Shutdown method of an object still runs: %w", late))
 		}
 	}
-	r.unstopped = errors.Join(r.unstopped, err)
+	r.unstopped = errors.Join(r.unstopped, err, r.awaitLinks())
 	return nil
 }
 

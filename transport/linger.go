@@ -1,0 +1,25 @@
+package transport
+
+import (
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/osutil/sendqueue"
+)
+
+// linger runs when the peer hasn't closed an aborted connection within CloseGrace. A vat that stops gracefully waits here while
+// the peer takes its results.
+func (a *Actor) linger() {
+	if up, ok := a.up.(stop.Lingerer); ok {
+		up.Linger(a.sample, a.done)
+	}
+}
+
+func (a *Actor) sample() stop.Sample {
+	if a.stream == nil {
+		_, queued := a.Queued()
+		return stop.Sample{Unsent: queued}
+	}
+	// Unlike Queued, this leaves out what has been written of the current batch. Bytes move on to the kernel meanwhile, so it is asked last.
+	unwritten := int(a.outbox.total() - a.stream.out.written.Load())
+	inKernel, stalled := sendqueue.Of(a.stream.stream)
+	return stop.Sample{Unsent: unwritten + inKernel, Stalled: stalled, Received: a.Received()}
+}

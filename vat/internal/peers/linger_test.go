@@ -1,0 +1,30 @@
+package peers
+
+import (
+	"testing"
+
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+var programs, runtimes = rpc.Method{Interface: 0xc0ffee, Ordinal: 1}, rpc.Method{Interface: 0xc0ffee, Ordinal: 2}
+
+func init() { stop.DeclareID(stop.Background, runtimes.Interface, runtimes.Ordinal) }
+
+func TestIsResult(t *testing.T) {
+	for name, c := range map[string]struct {
+		m    rpc.Message
+		want bool
+	}{
+		"results":           {rpc.Message{Kind: rpc.Return, Method: programs}, true},
+		"failure":           {rpc.Message{Kind: rpc.Return, Method: programs, Returns: rpc.Failure}, true},
+		"canceled":          {rpc.Message{Kind: rpc.Return, Method: programs, Returns: rpc.Canceled}, false},
+		"answer to a probe": {rpc.Message{Kind: rpc.Return}, false},
+		"background":        {rpc.Message{Kind: rpc.Return, Method: runtimes}, false},
+		"call":              {rpc.Message{Kind: rpc.Call, Method: programs}, false},
+	} {
+		if got := isResult(&c.m); got != c.want {
+			t.Errorf("%s: isResult() = %v", name, got)
+		}
+	}
+}

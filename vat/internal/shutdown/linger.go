@@ -1,0 +1,130 @@
+package shutdown
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/syncutil"
+)
+
+// A call's work ends when its method returns, but on a slow link its results take longer. The kernel can't be left to deliver them:
+// once the socket is closed, the peer's next message resets the connection. So a connection that closes during a stop lingers while its
+// peer takes results, until the deadline forWork. Only the last stage waits for that.
+
+const (
+	lingerPatience = 5 * time.Second       // how long a stop waits for a peer or page that takes none of its unsent results; beyond: they are dropped, which is only logged
+	lingerPoll     = 50 * time.Millisecond // the time between two samples of a lingering connection
+)
+
+// lingering is the state of all lingering connections.
+type lingering struct {
+	ctx    context.Context // ends at the earliest deadline forWork of all runs, or when the program closes the vat
+	end    context.CancelCauseFunc
+	links  syncutil.Counter
+	cutOff atomic.Int64 // links whose peers were still taking results when ctx ended
+}
+
+// endWith ends all lingering when work is done.
+func (l *lingering) endWith(work context.Context) (undo func()) {
+	prevent := context.AfterFunc(work, func() { l.end(context.Cause(work)) })
+	return func() { prevent() }
+}
+
+// EndLinger is called when the program closes the vat. Connections then close after Limits.CloseGrace.
+func (q *Sequence) EndLinger() { q.lingering.end(errAborted) }
+
+// Linger implements stop.Sequence.
+func (q *Sequence) Linger(link stop.Link) {
+	if !q.hasBegun() || !link.Results.HasAny {
+		return
+	}
+	l, b := &q.lingering, newBacklog(link)
+	if !b.mayHaveResults() {
+		return
+	}
+	l.links.Begin()
+	defer l.links.End()
+	if link.OnWait != nil {
+		link.OnWait()
+	}
+	for !isClosed(link.Done) && l.ctx.Err() == nil && b.mayHaveResults() && !b.hasFailed() {
+		select {
+		case <-link.Done:
+		case <-l.ctx.Done():
+		case <-time.After(lingerPoll):
+			b.update(link.Sample())
+		}
+	}
+	switch {
+	case isClosed(link.Done), !b.isSlow:
+	case !b.isStalled():
+		l.cutOff.Add(1)
+	case b.unsent > 0:
+		q.cfg.Driver.Repeats.Warn("results are dropped, because their peer has stopped taking them", "peer", link.Peer, "bytes", b.unsent,
+			"stalled", time.Since(b.takenAt).Round(time.Second))
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// awaitLinks waits until no connection lingers, and returns an error for those that were cut off, or nil.
+func (r *run) awaitLinks() error {
+	l := &r.lingering
+	l.links.AwaitIdle(context.Background()) // They end with l.ctx.
+	if n := l.cutOff.Load(); n > 0 && r.hadTime && !r.wasAborted {
+		return fmt.Errorf("results were still on their way to %d slow peers or web pages: %w", n, context.Cause(l.ctx))
+	}
+	return nil
+}
+
+// A backlog follows the results of one lingering connection.
+//
+// Only the peer's closing proves that it has read them. What its kernel has acknowledged may still be in the buffers of a proxy or of a
+// slow reader, so the wait continues after the last acknowledgment, unless even the slowest line would have finished.
+type backlog struct {
+	results  stop.Results
+	unsent   int       // bytes up to the end of the last result. Later ones belong to calls that nobody waits for any more.
+	received uint64    // see stop.Sample
+	isSlow   bool      // unsent has exceeded stop.Bulk
+	takenAt  time.Time // when the peer last made progress
+}
+
+func newBacklog(link stop.Link) *backlog {
+	b, first := &backlog{results: link.Results}, link.Sample()
+	b.update(first)
+	b.takenAt = time.Now().Add(-first.Stalled)
+	return b
+}
+
+func (b *backlog) update(now stop.Sample) {
+	unsent := max(now.Unsent-b.results.Behind, 0)
+	isReading := unsent == 0 && now.Received != b.received && b.areRecent() // Peers release results as they read them.
+	if unsent != b.unsent || isReading {
+		b.takenAt = time.Now()
+	}
+	b.unsent, b.received, b.isSlow = unsent, now.Received, b.isSlow || unsent > stop.Bulk
+}
+
+// areRecent reports whether results may still be in the buffers beyond this machine.
+func (b *backlog) areRecent() bool {
+	return b.results.Behind <= stop.Bulk && time.Now().Before(b.results.DueAt)
+}
+
+func (b *backlog) mayHaveResults() bool { return b.isSlow || b.areRecent() }
+
+func (b *backlog) isStalled() bool { return time.Since(b.takenAt) >= lingerPatience }
+
+// hasFailed is like isStalled, but doesn't count the time in which an idle connection had nothing to take.
+func (b *backlog) hasFailed() bool {
+	return b.isStalled() && time.Since(b.results.QueuedAt) >= lingerPatience
+}
