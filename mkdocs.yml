@@ -55,6 +55,7 @@ nav:
       - schemas.md
       - testing.md
       - guarantees.md
+      - protoactor-go actors: protoactor.md
   - Run a cluster:
       - Nodes and networks: operating.md
       - access.md

@@ -6,6 +6,8 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/vatwork/vatwork/internal/lifecycle/propsactor"
 )
 
 // Ask sends a request to an actor, and waits for the response. A method of an object can use it to delegate to a plain
@@ -27,7 +29,7 @@ func Ask[R any](ctx context.Context, system *actor.ActorSystem, to *actor.PID, m
 		return none, err
 	}
 	a := &asker{response: make(chan any, 1)}
-	self, _ := system.ProcessRegistry.Add(a, "ask"+system.ProcessRegistry.NextId())
+	self, _ := system.ProcessRegistry.Add(a, propsactor.AskPrefix+propsactor.NextID(system))
 	defer system.ProcessRegistry.Remove(self)
 	// An actor that stops drops the requests in its mailbox. The watch reports that, even if the actor
 	// has stopped before.

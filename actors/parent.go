@@ -14,6 +14,9 @@ type spawnChild struct {
 	err   error
 }
 
+// IgnoreDeadLetterLogging implements actor.IgnoreDeadLetterLogging. SpawnBelow returns an error instead.
+func (*spawnChild) IgnoreDeadLetterLogging() {}
+
 var errNoParent = errors.New("the parent actor has stopped")
 
 // SpawnBelow spawns a child of parent, which must have the mailbox [Inline] and the receive function [Parent].

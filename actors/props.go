@@ -56,6 +56,12 @@ func (p *propsHost) AsShutdown(f func()) {
 	}
 }
 
+func (p *propsHost) ShutdownPanicked() {
+	if q, ok := (*Host)(p).Queue().(vatQueue); ok {
+		q.ShutdownPanicked()
+	}
+}
+
 // finishAfter stops the host's protoactor actor, and then finishes the host's own stop. That counts as a Shutdown method. It can't
 // be that of an instance, because a host that stops during its backoff has none.
 func (h *Host) finishAfter(a *propsactor.Actor) {

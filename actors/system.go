@@ -19,7 +19,8 @@ func NewSystem(logger *slog.Logger) *actor.ActorSystem {
 	system := actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {
 		return slog.New(systemLog{logger.Handler()})
 	}))
-	// protoactor's own subscribers log dead letters, which are normal here, and count them on a goroutine that outlives the system.
+	// protoactor's own subscribers also log the runtime's dead letters, which are normal, and count them on a goroutine that outlives
+	// the system. The vat logs those of the program.
 	system.EventStream = eventstream.NewEventStream()
 	system.EventStream.Subscribe(func(event any) {
 		if letter, ok := event.(*actor.DeadLetterEvent); ok {
@@ -39,7 +40,7 @@ func NewSystem(logger *slog.Logger) *actor.ActorSystem {
 // answerDeadLetter tells a sender or a watcher that the actor doesn't exist.
 func answerDeadLetter(system *actor.ActorSystem, letter *actor.DeadLetterEvent) {
 	if letter.Sender != nil {
-		system.Root.Send(letter.Sender, &actor.DeadLetterResponse{})
+		system.Root.Send(letter.Sender, &actor.DeadLetterResponse{Target: letter.PID})
 	}
 	if watch, ok := letter.Message.(*actor.Watch); ok {
 		watcher, _ := system.ProcessRegistry.Get(watch.Watcher)

@@ -48,10 +48,14 @@ const Interrupted ErrorCode = session.Interrupted
 // PID returns the PID of the actor with a Node.ID of [Vat.Tree], such as "session/bob/transport". The leading "vat/" is
 // optional. If there is no such actor, messages go to protoactor's dead letters.
 func (v *Vat) PID(path string) *actor.PID {
-	if path != v.root.Id {
-		path = v.root.Id + "/" + strings.TrimPrefix(path, v.root.Id+"/")
+	if path == v.root.Id {
+		return actor.NewPID(v.root.Address, path)
 	}
-	return actor.NewPID(v.root.Address, path)
+	path = strings.TrimPrefix(path, v.root.Id+"/")
+	if m := v.props.members.At(path); m != nil { // The ID of a named actor differs from its path.
+		return actor.NewPID(v.root.Address, m.ID())
+	}
+	return actor.NewPID(v.root.Address, v.root.Id+"/"+path)
 }
 
 // entries lists the entries of s, and registers their actors. nameMethods completes the nodes. It is called in a turn.

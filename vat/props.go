@@ -3,65 +3,146 @@ package vat
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
+	"unicode"
 
 	"capnproto.org/go/capnp/v3"
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/lifecycle/propsactor"
+	"github.com/vatwork/vatwork/internal/syncutil"
+	"github.com/vatwork/vatwork/transport"
 )
 
-// SpawnProps starts an unchanged protoactor-go actor in [Vat.ActorSystem], as a supervised child of parent:
+// SpawnProps starts an unchanged protoactor-go actor in [Vat.ActorSystem], as a supervised child of parent. It replaces Root.Spawn:
 //
 //	pid, err := vat.SpawnProps(v, actor.PropsFromProducer(newDepot), vat.Named("depot"))
 //
-// [Vat.Tree] lists it as object/depot, with the actor itself and its descendants below that. It runs until it is stopped
-// through its PID or by an operator, its parent's instance stops, or its policy gives up. Middleware, mailboxes and dispatchers
-// in props apply, and [Admitting] has no effect. The PID's ID is vat/object/depot/actor, which is also its key in protoactor's persistence.
+// [Vat.Tree] lists it as object/depot, and its PID's ID is vat/object/depot/actor. If the ID matters, as to protoactor's persistence
+// or to remote senders, use [SpawnPropsNamed]. The actor runs until it is stopped through its PID or by an operator, its parent's
+// instance stops, or its policy gives up.
 //
-// The vat adds receiver middleware to the props of the actor and its descendants. So protoactor builds their middleware chains
-// for each spawn, and Forward always passes an envelope on, in which a receiver doesn't see the message's priority or
-// NotInfluenceReceiveTimeout: use Send for those. The spawn middleware of the system's root context doesn't apply.
+// After a panic, the policy of [Supervised] decides. A restart is protoactor's own, so the PID, the mailbox and the stash survive.
+// [Admitting] has no effect.
 //
-// If the actor panics, even in Started, the policy of [Supervised] decides, instead of a guardian in props. A restart is
-// protoactor's own, so the PID, the mailbox and the stash survive. Descendants stay under their parents' strategies. If the
-// actor or a descendant panics on the request of an actors.Ask, that Ask fails at once as [Panicked].
+// When its parent stops, the actor is poisoned: it finishes its mailbox, and receives Stopping and Stopped. That counts as a
+// Shutdown method. Later messages are dropped, and so are its children's mailboxes. [Vat.Shutdown] reports both.
 //
-// When its parent stops, the actor is poisoned: it finishes its mailbox, and receives Stopping and Stopped. Later messages
-// are protoactor's dead letters. If it panics meanwhile, or is waiting for a restart and has messages, it restarts at once if its
-// policy allows. Otherwise, or if that start fails, the mailbox is dropped. Both losses are logged, but don't fail the stop.
-// All of this counts as a Shutdown method, so Policy.StopTimeout and the table "Calls in Shutdown" in docs/stopping.md apply:
-// its calls to the vat's top-level actors are refused, so make the receiver an older sibling. The stop has these limits:
-//
-//   - As with any Poison, protoactor stops the actor's children without emptying their mailboxes, and leaves its routers
-//     running. To let a child finish, wait for its PoisonFuture in Stopping.
-//   - protoactor never finishes the stop or restart of an actor that replaces its terminated children even after Stopping or Restarting.
-//   - If the actor is stopped before its vat, as by an operator, and exceeds StopTimeout, that is logged. It then leaves the tree and
-//     goes on with its mailbox, and the vat's stop doesn't wait for it.
-//   - Each message takes about 10 µs longer during the stop.
-//   - In a priority mailbox, the poison pill overtakes messages that have less than the default priority.
-//   - A graceful stop may refuse some calls without reporting that, as it does those of goroutines: the calls of ReenterAfter
-//     continuations, of descendants before the actor is poisoned, and of messages that begin before the stop or arrive after the
-//     vat's work is done. If they matter, wait for the actor's PoisonFuture in the node's BeforeStop.
-//   - The stop waits for Receive, so an actor that closes its own node has to do that in a goroutine.
-//
-// SpawnProps refuses the props of a router, but the actor's children can be routers. It also fails if the producer panics.
+// SpawnProps refuses the props of a router, and fails if the producer panics. docs/protoactor.md lists all differences from
+// Root.Spawn, and the limits of the stop.
 func SpawnProps(parent Parent, props *actor.Props, opts ...SpawnOption) (*actor.PID, error) {
-	if props == nil || reflect.ValueOf(props).Elem().IsZero() {
-		return nil, errors.New("vat: SpawnProps: props is nil or empty: make it with actor.PropsFromProducer or actor.PropsFromFunc")
-	}
-	p := &propsParent{props: props}
-	private, err := SpawnPrivate(parent, p.construct, opts...)
+	return (&propsParent{props: props}).spawn(parent, opts)
+}
+
+// SpawnPropsNamed is like [SpawnProps], and replaces Root.SpawnNamed: the ID of the actor's PID is name. So the actor keeps its journal
+// in protoactor's persistence, and remote senders still reach it.
+//
+// A name is taken until its actor has terminated. Until then, SpawnPropsNamed returns that actor's PID and actor.ErrNameExists. It
+// refuses the IDs that the vat needs: "vat", those that begin with "vat/", "deadletter" and "eventstream".
+//
+// [Vat.Tree] lists the actor as object/NAME, and [Named] has no effect. If name is a number, doesn't suit Named, or belongs to another
+// object, the tree shows a similar one. [Vat.Subtree], [Vat.StopActor] and [Vat.RestartActor] then accept object/NAME, too, unless
+// another object has that id.
+func SpawnPropsNamed(v *Vat, props *actor.Props, name string, opts ...SpawnOption) (*actor.PID, error) {
 	switch {
-	case err != nil:
-		return nil, err
-	case p.pid == nil: // It was stopped before its constructor began.
-		return nil, private.owner.host.Err()
+	case v == nil:
+		return nil, errors.New("vat: SpawnPropsNamed: the vat is nil")
+	case v.isOwnID(name):
+		return nil, fmt.Errorf("vat: SpawnPropsNamed: the ID %.200q is reserved for the vat: choose another name", name)
 	}
-	return p.pid, nil
+	// Spawns of one name take turns. Otherwise one could return the PID of an actor that can't take messages yet.
+	done := make(chan struct{})
+	defer close(done)
+	for v.registeredMember(name) == nil {
+		other, isBusy := v.props.spawning.LoadOrStore(name, done)
+		if !isBusy {
+			defer v.props.spawning.Delete(name)
+			return v.spawnNamed(props, name, opts)
+		}
+		<-other.(chan struct{})
+	}
+	return v.system.NewLocalPID(name), actor.ErrNameExists
+}
+
+// isOwnID reports whether an ID is reserved for the processes of the vat and its actor system.
+func (v *Vat) isOwnID(id string) bool {
+	return id == v.root.Id || strings.HasPrefix(id, v.root.Id+"/") || id == "deadletter" || id == "eventstream"
+}
+
+// spawnNamed spawns an actor with an ID, below a host with a free name.
+func (v *Vat) spawnNamed(props *actor.Props, id string, opts []SpawnOption) (*actor.PID, error) {
+	base := hostNameFor(id)
+	for name := base; ; name = fmt.Sprintf("%s~%d", base, v.props.suffixes.Add(1)) {
+		if _, isTaken := v.system.ProcessRegistry.GetLocal(id); isTaken {
+			break
+		}
+		// A spawn waits for a stopping host with its name, but that of an actor which replaces itself in Stopped waits for the caller.
+		if m := propsactor.Receiving(); m != nil && m.HostName() == "object/"+name {
+			continue
+		}
+		p := &propsParent{props: props, id: &id}
+		pid, err := p.spawn(v, append(slices.Clip(opts), Named(name)))
+		if !errors.Is(err, actor.ErrNameExists) {
+			return pid, err
+		}
+		if p.host != nil { // The host's name was free, so Root.SpawnNamed has just taken the ID.
+			break
+		}
+	}
+	return v.system.NewLocalPID(id), actor.ErrNameExists
+}
+
+// hostNameFor returns a name that Named accepts, with room for a suffix. It is never a number: unnamed actors would skip that, and
+// those of SpawnProps would get other IDs.
+func hostNameFor(id string) string {
+	const suffixBytes = 12
+	name := strings.Map(func(r rune) rune {
+		if r == '/' || r == ' ' || !unicode.IsPrint(r) {
+			return '_'
+		}
+		return r
+	}, id)
+	if strings.Trim(name, "0123456789") == "" {
+		name = "#" + name
+	}
+	return strings.ToValidUTF8(name[:min(len(name), transport.MaxNameBytes-suffixBytes)], "")
+}
+
+// propsActors is the state that a vat keeps for protoactor-go's actors.
+type propsActors struct {
+	members propsactor.Members
+
+	spawning sync.Map      // maps each name that SpawnPropsNamed is spawning to a channel, which is closed afterward
+	suffixes atomic.Uint64 // tell hosts apart that would have the same name
+}
+
+func (p *propsActors) init(v *Vat) {
+	p.members.IsCallerAwaited = v.stop.IsCallerAwaited
+	v.stop.AddLosses(func() error { return p.members.Losses(ErrClosed) })
+	limited := syncutil.LimitRepeats(v.log) // Many missing PIDs must not use up the limits of other events.
+	v.system.EventStream.Subscribe(func(event any) {
+		if letter, ok := event.(*actor.DeadLetterEvent); ok && isLetterOfProgram(letter) && !p.members.NoteDeadLetter(letter) {
+			limited.Warn("dead letter: a protoactor-go message was not delivered", "message", fmt.Sprintf("%T", letter.Message),
+				"err", fmt.Sprintf("no receiver has the ID %q at %s", letter.PID.Id, letter.PID.Address))
+		}
+	})
+}
+
+// isLetterOfProgram reports whether a dead letter is a message of the program. Those of protoactor and of the vat are normal.
+func isLetterOfProgram(letter *actor.DeadLetterEvent) bool {
+	switch letter.Message.(type) {
+	case Inspect, *Inspect, Node:
+		return false
+	}
+	// There is no PID for the response to a message without a sender. An Ask stops waiting when its caller cancels.
+	return letter.PID != nil && !strings.HasPrefix(letter.PID.Id, propsactor.AskPrefix+"$") && propsactor.IsOfProgram(letter.Message)
 }
 
 // receiveMethod stands for the message handler of a protoactor actor in a PanicEvent.
@@ -70,9 +151,25 @@ var receiveMethod = capnp.Method{InterfaceName: "actor.Actor", MethodName: "Rece
 // A propsParent is the state of the private actor that supervises an actor of SpawnProps. All its instances share it.
 type propsParent struct {
 	props *actor.Props
+	id    *string // the name for SpawnPropsNamed, or nil
+
 	host  *actors.Host
 	actor *propsactor.Actor
 	pid   *actor.PID
+}
+
+func (p *propsParent) spawn(parent Parent, opts []SpawnOption) (*actor.PID, error) {
+	if p.props == nil || reflect.ValueOf(p.props).Elem().IsZero() {
+		return nil, errors.New("vat: SpawnProps: props is nil or empty: make it with actor.PropsFromProducer or actor.PropsFromFunc")
+	}
+	private, err := SpawnPrivate(parent, p.construct, opts...)
+	switch {
+	case err != nil:
+		return nil, err
+	case p.pid == nil: // It was stopped before its constructor began.
+		return nil, private.owner.host.Err()
+	}
+	return p.pid, nil
 }
 
 // construct spawns the actor for the first instance, and restarts it for each later one.
@@ -84,7 +181,8 @@ func (p *propsParent) construct(_ context.Context, self Actor) (_ *propsParent, 
 	v := self.Vat()
 	p.host = self.scope.Host()
 	p.actor, p.pid, err = propsactor.Spawn(propsactor.Config{
-		System: v.system, Parent: v.PID(self.Name()), Logger: v.log, Stopping: v.Context(),
+		System: v.system, Members: &v.props.members, Parent: actor.NewPID(v.root.Address, v.root.Id+"/"+self.Name()), ID: p.id,
+		Logger: v.log, Stopping: v.Context(),
 		Panicked: func(name string, reason any) {
 			v.observers.reportPanic(PanicEvent{Object: name, Method: receiveMethod, Reason: reason, At: time.Now()})
 		},
@@ -102,9 +200,22 @@ func (p *propsParent) Shutdown() {
 // propsKind is the Node.Kind of an actor of SpawnProps, and of its descendants.
 const propsKind = "protoactor"
 
-// memberAt returns the actor of SpawnProps, or the descendant of one, that has an id in the tree, or nil.
+// memberAt returns the actor of SpawnProps, or the descendant of one, that has an id in the tree, or nil. object/NAME also
+// leads to a named actor whose host has another name, unless it is the id of an object.
 func (v *Vat) memberAt(id string) *propsactor.Member {
-	process, _ := v.system.ProcessRegistry.GetLocal(v.PID(id).Id)
+	id = strings.TrimPrefix(id, v.root.Id+"/")
+	if m := v.props.members.At(id); m != nil {
+		return m
+	}
+	if name, ok := strings.CutPrefix(id, "object/"); ok && v.hostAt(id) == nil && !v.isOwnID(name) {
+		return v.registeredMember(name)
+	}
+	return nil
+}
+
+// registeredMember returns the actor of SpawnProps, or the descendant of one, whose PID has an ID, or nil.
+func (v *Vat) registeredMember(id string) *propsactor.Member {
+	process, _ := v.system.ProcessRegistry.GetLocal(id)
 	m, _ := process.(*propsactor.Member)
 	return m
 }

@@ -18,6 +18,7 @@ var shippedLinks = map[string]string{
 	"docs/operating.md#postgresql":                 "(storage.md#when-the-database-fails)",
 	"docs/overload.md":                             "(troubleshooting.md#overload)",
 	"docs/patterns.md#changing-stored-state":       "vatwork_objects_dropped_fields_total",
+	"docs/protoactor.md#stopping":                  "PoisonFuture",
 	"docs/reminders.md#finding-stuck-reminders":    "vatnode saved reminders",
 	"docs/storage.md#when-the-database-fails":      "vatwork_objects_database_up",
 	"docs/troubleshooting.md#a-call-hangs":         "vatnode calls",

@@ -29,10 +29,15 @@ type Host interface {
 	HasWork() bool
 	// AsShutdown calls f, and attributes the calls that it makes to a Shutdown method.
 	AsShutdown(f func())
+	// ShutdownPanicked makes a graceful stop that has begun report a panic in a Shutdown method.
+	ShutdownPanicked()
 }
 
 // HostQuery is a message that the process of an actors.Host answers before Send returns, by setting Host.
 type HostQuery struct{ Host Host }
+
+// IgnoreDeadLetterLogging implements actor.IgnoreDeadLetterLogging.
+func (*HostQuery) IgnoreDeadLetterLogging() {}
 
 // HostAt returns the host with a PID, or nil.
 func HostAt(system *actor.ActorSystem, pid *actor.PID) Host {
@@ -44,7 +49,9 @@ func HostAt(system *actor.ActorSystem, pid *actor.PID) Host {
 // Config configures an Actor.
 type Config struct {
 	System   *actor.ActorSystem
+	Members  *Members   // of the vat
 	Parent   *actor.PID // the host's
+	ID       *string    // the actor's; nil for one below Parent
 	Logger   *slog.Logger
 	Stopping context.Context // canceled when the vat begins to stop
 
@@ -64,12 +71,8 @@ type Actor struct {
 	top     atomic.Pointer[Member] // the actor itself
 	members sync.Map               // maps each actor's own *actor.PID to its *Member, until it has terminated
 
-	// queued estimates the program's messages in the actor's mailbox, which protoactor doesn't expose. It includes those
-	// that the mailbox or a middleware has dropped.
-	queued atomic.Int64
-
 	// backlog counts down the messages that were queued when the vat's work was done. Only the actor's goroutine uses these.
-	backlog    int64
+	backlog    int
 	hasBacklog bool
 
 	mu         sync.Mutex
@@ -77,6 +80,8 @@ type Actor struct {
 	isDraining atomic.Bool // Shutdown has begun. Set under mu.
 	isPoisoned atomic.Bool // by Shutdown, because the actor wasn't stopping by itself
 	hasWarned  atomic.Bool // see warnOfLateMessage
+
+	droppedBelow atomic.Int64 // messages in the mailboxes of the descendants that Shutdown has stopped
 }
 
 // Suspend keeps further messages in the actor's mailbox until Restart.
@@ -117,18 +122,25 @@ func (a *Actor) drain() {
 	if top == nil {
 		return
 	}
-	a.isPoisoned.Store(!top.isStopping.Load())
+	if !top.isStopping.Load() {
+		a.isPoisoned.Store(true)
+		top.interrupt()
+	}
 	a.mu.Lock()
 	a.isDraining.Store(true)
 	isDown := a.isDown
 	a.mu.Unlock()
 	if isDown {
-		a.restartOrStop(a.queued.Load() > 0 && a.host.MayRestart(false))
+		a.restartOrStop(top.mailbox.size() > 0 && a.host.MayRestart(false))
 	}
 	if !top.isStopping.Load() {
-		top.process.SendUserMessage(top.pid, &actor.PoisonPill{})
+		top.mailbox.post(&actor.PoisonPill{}, false)
 	}
 	<-top.terminated
+	if n := a.droppedBelow.Load(); n > 0 {
+		a.cfg.Logger.Warn("the children of a protoactor-go actor have stopped with it, so their mailboxes are dropped",
+			"object", nameOf(a.cfg.Parent), "messages", n, "remedy", remedies[inChild])
+	}
 }
 
 // warnOfLateMessage logs the first of the program's messages that is dropped because the host has poisoned the actor. The program
@@ -139,14 +151,15 @@ func (a *Actor) warnOfLateMessage(msg any) {
 	default:
 		if a.isPoisoned.Load() && !a.hasWarned.Swap(true) {
 			a.cfg.Logger.Warn("messages to a protoactor-go actor are dropped, because it has been poisoned", "object", nameOf(a.cfg.Parent),
-				"message", fmt.Sprintf("%T", msg), "remedy", "stop the sender first: see vat.SpawnProps")
+				"message", fmt.Sprintf("%T", msg), "remedy", "stop the sender first: see docs/protoactor.md#stopping")
 		}
 	}
 }
 
 // countsAsShutdown reports whether the message that m is about to receive is part of a Shutdown method.
 func (a *Actor) countsAsShutdown(m *Member) bool {
-	switch top := a.top.Load(); {
+	top := a.top.Load()
+	switch {
 	case top == nil || top.hasTerminated():
 		return false
 	case a.isDraining.Load() || top.isStopping.Load():
@@ -160,7 +173,7 @@ func (a *Actor) countsAsShutdown(m *Member) bool {
 		if a.host.HasWork() {
 			return true
 		}
-		a.hasBacklog, a.backlog = true, a.queued.Load()
+		a.hasBacklog, a.backlog = true, top.mailbox.size()+1 // This message has left the mailbox.
 	}
 	a.backlog--
 	return a.backlog >= 0
@@ -171,10 +184,12 @@ func (a *Actor) restartOrStop(restarts bool) {
 		a.Restart()
 		return
 	}
-	if n := a.queued.Load(); n > 0 {
+	top := a.top.Load()
+	top.hasGivenUp.Store(true)
+	if n := top.mailbox.work(false); n > 0 {
 		a.cfg.Logger.Warn("a protoactor-go actor has failed and can't restart, so its mailbox is dropped", "object", nameOf(a.cfg.Parent), "messages", n)
 	}
-	a.top.Load().send(&actor.Stop{})
+	top.send(&actor.Stop{})
 }
 
 // Receive handles a system message to the host's PID.
@@ -209,21 +224,6 @@ func (a *Actor) supervise(f *actor.Failure) {
 	}
 }
 
-// countQueued adjusts the estimate of the actor's mailbox for a message that enters or leaves it.
-func (a *Actor) countQueued(msg any, change int64) {
-	switch msg := actor.UnwrapEnvelopeMessage(msg).(type) {
-	case actor.SystemMessage, actor.AutoReceiveMessage:
-		return
-	case actor.MessageBatch:
-		if change > 0 { // The mailbox also queues each of its messages.
-			change += int64(len(msg.GetMessages()))
-		}
-	}
-	if a.queued.Add(change) < 0 { // A stashed message is received twice.
-		a.queued.Add(1)
-	}
-}
-
 // member returns the member whose actor has pid as its own, or nil.
 func (a *Actor) member(pid *actor.PID) *Member {
 	found, _ := a.members.Load(pid)
@@ -235,6 +235,8 @@ func (a *Actor) member(pid *actor.PID) *Member {
 // so the registry decides.
 func (a *Actor) noteTerminated(pid *actor.PID) {
 	if m := a.member(pid); m != nil && !m.isRegistered() && a.members.CompareAndDelete(pid, m) {
+		m.countDropped()
+		a.cfg.Members.byPath.CompareAndDelete(m.path, m)
 		close(m.terminated)
 	}
 }

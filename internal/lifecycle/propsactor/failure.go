@@ -2,7 +2,6 @@ package propsactor
 
 import (
 	"fmt"
-	"runtime"
 	"runtime/debug"
 	"time"
 
@@ -10,6 +9,9 @@ import (
 
 	"github.com/vatwork/vatwork/internal/errcode"
 )
+
+// AskPrefix begins the ID of each Asker. It is among the vat's own IDs, so no named actor can collide with it.
+const AskPrefix = "vat/ask"
 
 // An Asker is the process of an actors.Ask that waits for a response.
 type Asker interface {
@@ -23,15 +25,15 @@ func (m *Member) handleFailure(f *actor.Failure, supervise func(*actor.Failure))
 	m.mu.Lock()
 	m.lastFailure, m.failedAt = fmt.Sprint(f.Reason), time.Now()
 	m.mu.Unlock()
+	if _, isInStop := f.Message.(*actor.Stop); isInStop {
+		m.hasSeenStopping.Store(true)
+	}
 	if isPanicking() { // Otherwise m escalates the failure of a child, which has been reported.
 		sender := actor.UnwrapEnvelopeSender(f.Message)
 		if _, isSystem := f.Message.(actor.SystemMessage); isSystem && m.context != nil {
 			sender = m.context.Sender() // In a continuation of ReenterAfter, only the context has the request.
 		}
 		m.reportPanic(f.Reason, sender)
-	}
-	if _, isInStop := f.Message.(*actor.Stop); isInStop {
-		m.hasSeenStopping.Store(true)
 	}
 	if m.hasSeenStopping.Load() {
 		m.resumeStop()
@@ -42,24 +44,17 @@ func (m *Member) handleFailure(f *actor.Failure, supervise func(*actor.Failure))
 
 // isPanicking reports whether the caller was called by a deferred function during a panic.
 func isPanicking() bool {
-	var callers [32]uintptr
-	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
-	for {
-		frame, more := frames.Next()
-		if isPanic := frame.Function == "runtime.gopanic"; isPanic || !more {
-			return isPanic
-		}
-	}
+	return isCalledBy(func(function string) bool { return function == "runtime.gopanic" })
 }
 
 // reportPanic tells the vat of a panic, and fails the request that caused it if that is an Ask. Other senders would mistake
 // the error for a response. sender may be nil.
 func (m *Member) reportPanic(reason any, sender *actor.PID) {
 	a, name := m.actor, m.name()
-	if m.isTop {
-		name = nameOf(a.cfg.Parent)
-	}
 	a.cfg.Panicked(name, reason)
+	if m.hasSeenStopping.Load() {
+		a.host.ShutdownPanicked()
+	}
 	if sender == nil || sender.Address != a.cfg.System.Address() { // Looking up a remote PID may connect to its system.
 		return
 	}
@@ -73,7 +68,7 @@ func (m *Member) reportPanic(reason any, sender *actor.PID) {
 // stop: the children would go on, and watchers would never be told.
 func (m *Member) recoverInStop(e *actor.MessageEnvelope) {
 	if reason := recover(); reason != nil {
-		m.actor.cfg.Logger.Error("actor panicked while stopping", "object", m.name(), "panic", reason, "stack", string(debug.Stack()))
+		m.actor.cfg.Logger.Error("actor panicked while stopping", "object", m.path, "panic", reason, "stack", string(debug.Stack()))
 		m.reportPanic(reason, e.Sender)
 	}
 }

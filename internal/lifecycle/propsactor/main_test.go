@@ -139,6 +139,11 @@ func (r *rig) spawn(props *actor.Props, policy ...actors.Policy) *actor.PID {
 	return fixture.Must(vat.SpawnProps(r.vat, props, opts...))
 }
 
+// spawnWithChild spawns object/a, whose child has handlers and options, and lets both start.
+func (r *rig) spawnWithChild(handlers on, opts ...actor.PropsOption) *actor.PID {
+	return r.spawn(r.props("a", on{"Started": spawning("child", r.props("child", handlers, opts...))}))
+}
+
 // below returns the PID of a descendant of object/a.
 func (r *rig) below(path string) *actor.PID { return r.vat.PID("object/a/actor/" + path) }
 
@@ -180,6 +185,18 @@ func (r *rig) wantCleanShutdown() {
 	r.Helper()
 	if err := r.shutdown(); err != nil {
 		r.Errorf("Shutdown() = %v", err)
+	}
+}
+
+// wantLosses stops the vat, and wants an error with all texts. Without any, it wants none.
+func (r *rig) wantLosses(texts ...string) {
+	r.Helper()
+	err := r.shutdown()
+	if len(texts) == 0 && err != nil || len(texts) > 0 && !errors.Is(err, vat.ErrClosed) {
+		r.Errorf("Shutdown() = %v, want the losses %q", err, texts)
+	}
+	for _, text := range texts {
+		fixture.WantError(r.T, err, text)
 	}
 }
 

@@ -15,7 +15,9 @@ import (
 type Member struct {
 	actor      *Actor
 	pid        *actor.PID // the pointer that the actor has as Self, and puts into Failure and Terminated
+	path       string     // in the vat's tree
 	process    *actor.ActorProcess
+	mailbox    mailbox
 	isTop      bool
 	terminated chan struct{}
 
@@ -28,9 +30,14 @@ type Member struct {
 	isStopping      atomic.Bool                      // Stop has been sent. Set under mu.
 	nudge           atomic.Pointer[actor.Terminated] // see resumeStop; the actor doesn't receive it
 
+	isSuspended   atomic.Bool
+	isBusy        atomic.Bool // It handles a message from its mailbox.
+	isInterrupted atomic.Bool // see interrupt
+	hasGivenUp    atomic.Bool // The actor itself has failed, and its host stops it without a restart.
+	isCounted     atomic.Bool // see countDropped
+
 	mu          sync.Mutex
 	restarting  int // Restart messages that are being posted; Stop has to follow them
-	isSuspended bool
 	restarts    int
 	lastFailure string
 	failedAt    time.Time
@@ -48,16 +55,20 @@ func (m *Member) SendUserMessage(pid *actor.PID, msg any) {
 		next.SendUserMessage(pid, msg)
 		return
 	}
-	if a := m.actor; m.isTop {
-		// Messages behind the poison pill are lost anyway. In a mailbox that drops or reorders, they could displace the pill.
-		if a.isDraining.Load() && !m.isStopping.Load() {
-			a.cfg.System.DeadLetter.SendUserMessage(pid, msg)
-			return
-		}
-		a.countQueued(msg, 1)
+	// Messages behind the poison pill are lost anyway. In a mailbox that drops or reorders, they could displace the pill.
+	if m.isTop && m.actor.isDraining.Load() && !m.isStopping.Load() {
+		m.actor.cfg.System.DeadLetter.SendUserMessage(pid, msg)
+		return
 	}
-	m.process.SendUserMessage(pid, msg)
+	isWork, wasStopping := m.isWork(msg), m.isStopping.Load()
+	m.mailbox.post(msg, isWork)
+	if isWork && wasStopping && m.isCounted.Load() { // The member has terminated meanwhile, so countDropped may have missed this message.
+		m.actor.cfg.Members.countLoss(m, 1)
+	}
 }
+
+// ID returns the ID of the actor's PID.
+func (m *Member) ID() string { return m.pid.Id }
 
 // SendSystemMessage implements actor.Process.
 func (m *Member) SendSystemMessage(pid *actor.PID, msg any) {
@@ -116,7 +127,7 @@ func (m *Member) send(msg any) {
 	case *actor.Terminated:
 		m.actor.noteTerminated(msg.Who)
 	case *actor.SuspendMailbox:
-		m.setSuspended(true)
+		m.isSuspended.Store(true)
 	case *actor.ResumeMailbox:
 		m.resume()
 		return
@@ -126,15 +137,9 @@ func (m *Member) send(msg any) {
 
 func (m *Member) post(msg any) { m.process.SendSystemMessage(m.pid, msg) }
 
-func (m *Member) setSuspended(isSuspended bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.isSuspended = isSuspended
-}
-
 // resume passes on the ResumeMailbox with which a restart ends. That must not undo a suspension for the next restart.
 func (m *Member) resume() {
-	m.setSuspended(false)
+	m.isSuspended.Store(false)
 	m.post(&actor.ResumeMailbox{})
 	if m.isTop && m.actor.awaitsRestart() {
 		m.send(&actor.SuspendMailbox{})
@@ -143,11 +148,13 @@ func (m *Member) resume() {
 
 func (m *Member) stop() {
 	m.mu.Lock()
-	m.isStopping.Store(true)
+	wasStopping := m.isStopping.Swap(true)
 	isRestartAhead := m.restarting > 0
 	m.mu.Unlock()
-	if m.isTop {
-		m.actor.host.Stop() // before any watcher hears of the stop, and spawns a successor with the host's name
+	if a := m.actor; m.isTop {
+		a.host.Stop() // before any watcher hears of the stop, and spawns a successor with the host's name
+	} else if !wasStopping && a.isPoisoned.Load() && a.top.Load().isStopping.Load() { // Until then, the program decides.
+		m.interrupt()
 	}
 	if !isRestartAhead {
 		m.post(&actor.Stop{})
@@ -192,8 +199,9 @@ func (a *Actor) wrapReceive(next actor.ReceiverFunc) actor.ReceiverFunc {
 }
 
 func (m *Member) receive(c actor.ReceiverContext, e *actor.MessageEnvelope, next actor.ReceiverFunc) {
-	if m.isTop {
-		m.actor.countQueued(e, -1)
+	if IsOfProgram(e.Message) {
+		m.isBusy.Store(true)
+		defer m.isBusy.Store(false)
 	}
 	switch msg := e.Message.(type) {
 	case *actor.Stopping:
@@ -206,5 +214,8 @@ func (m *Member) receive(c actor.ReceiverContext, e *actor.MessageEnvelope, next
 	if m.hasSeenStopping.Load() {
 		defer m.recoverInStop(e)
 	}
-	next(c, e)
+	receiving.With(func(current *atomic.Pointer[Member]) {
+		current.Store(m)
+		next(c, e)
+	})
 }

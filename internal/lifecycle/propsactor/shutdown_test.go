@@ -26,7 +26,7 @@ func TestShutdownFinishesTheMailbox(t *testing.T) {
 		pid := r.spawn(r.props("a", on{"Started": spawning("child", r.props("child", nil))}))
 		r.send(pid, "slow", "queued")
 		r.send(r.below("child"), "slow", "slow", "slow", "lost")
-		r.wantCleanShutdown()
+		fixture.WantError(r.T, r.shutdown(), "for object/a/actor/child")
 		r.want("a", "Started slow queued Stopping Terminated Stopped")
 		if got := r.seen("child"); strings.Contains(got, "lost") || !strings.HasSuffix(got, "Stopping Stopped") {
 			r.Errorf("the child has seen %q, want it stopped at once", got)
@@ -83,10 +83,10 @@ func (urgent) GetPriority() int8 { return 7 }
 func TestShutdownEndsEndlessActors(t *testing.T) {
 	work := func(actor.Context) { time.Sleep(10 * time.Millisecond) }
 	again := func(c actor.Context) { work(c); c.Send(c.Self(), c.Message()) }
-	wantEnd := func(r *rig) {
+	wantEnd := func(r *rig, losses ...string) {
 		r.Helper()
 		time.Sleep(time.Second)
-		r.wantCleanShutdown()
+		r.wantLosses(losses...)
 		if got := r.seen("a"); !strings.HasSuffix(got, "Stopping Stopped") {
 			r.Errorf("the actor has seen %q", got)
 		}
@@ -98,13 +98,13 @@ func TestShutdownEndsEndlessActors(t *testing.T) {
 	})
 	run(t, "messages to itself", func(r *rig) {
 		r.send(r.spawn(r.props("a", on{"again": again})), "again")
-		wantEnd(r)
+		wantEnd(r, "(1 for object/a)")
 	})
 	run(t, "urgent messages to itself", func(r *rig) {
 		pid := r.spawn(r.props("a", on{"other": again}, actor.WithMailbox(actor.UnboundedPriority())))
 		defer r.root.Stop(pid)
 		r.root.Send(pid, urgent{})
-		wantEnd(r)
+		wantEnd(r, "(1 for object/a)")
 	})
 }
 
@@ -112,14 +112,15 @@ func TestPanicWhileFinishingTheMailbox(t *testing.T) {
 	for name, c := range map[string]struct {
 		policy actors.Policy
 		want   string
+		losses []string
 	}{
-		"restart": {actors.Policy{Backoff: time.Hour}, "Restarting Started bug Restarting Started queued "},
-		"budget":  {actors.Policy{Restarts: 1}, "Restarting Started bug "},
-		"stop":    {actors.Policy{On: actors.Stop}, ""},
+		"restart": {actors.Policy{Backoff: time.Hour}, "Restarting Started bug Restarting Started queued ", nil},
+		"budget":  {actors.Policy{Restarts: 1}, "Restarting Started bug ", []string{"could not restart (1 for object/a)"}},
+		"stop":    {actors.Policy{On: actors.Stop}, "", []string{"could not restart (2 for object/a)"}},
 	} {
 		run(t, name, func(r *rig) {
 			r.send(r.spawn(r.props("a", nil), c.policy), "slow", "bug", "bug", "queued")
-			r.wantCleanShutdown()
+			r.wantLosses(c.losses...)
 			r.want("a", "Started slow bug "+c.want+"Stopping Stopped")
 		})
 	}
@@ -172,7 +173,7 @@ func TestStopDuringBackoff(t *testing.T) {
 	})
 	run(t, "never starts", func(r *rig) {
 		r.send(r.spawn(r.props("a", on{"Started": crash}), actors.Policy{Restarts: 1000, Backoff: time.Hour}), "lost")
-		r.wantCleanShutdown()
+		r.wantLosses("could not restart (1 for object/a)")
 		r.want("a", "Started Restarting Started Restarting Started Stopping Stopped")
 	})
 }
@@ -233,7 +234,11 @@ func TestPanicWhileStopping(t *testing.T) {
 	run(t, "middleware throughout", func(r *rig) {
 		broken := panicsOn("Stopping", "Terminated", "Stopped")
 		r.spawn(r.props("a", on{"Started": spawning("child", r.props("child", nil, broken))}, broken))
-		r.wantCleanShutdown()
+		r.wantLosses("Shutdown methods have panicked, such as that of object/a")
+	})
+	run(t, "with the vat", func(r *rig) {
+		r.spawn(r.props("a", on{"Stopping": crash}))
+		r.wantLosses("1 Shutdown methods have panicked, such as that of object/a")
 	})
 }
 
@@ -307,8 +312,8 @@ func TestBacklogCallsAnotherNode(t *testing.T) {
 				}
 				synctest.Wait()
 				start := time.Now()
-				if err := carol.Close(); err != nil || served.Load() < 20 || time.Since(start) > 2*time.Second {
-					t.Errorf("Close() = %v after %v, with %d of 20 calls served", err, time.Since(start), served.Load())
+				if err := carol.Vat().Shutdown(t.Context()); (err != nil) != isEndless || served.Load() < 20 || time.Since(start) > 2*time.Second {
+					t.Errorf("Shutdown() = %v after %v, with %d of 20 calls served", err, time.Since(start), served.Load())
 				}
 			})
 		})
@@ -355,13 +360,21 @@ func TestDroppedMessagesAreLogged(t *testing.T) {
 	run(t, "pipeline", func(r *rig) {
 		next := fixture.Must(vat.SpawnProps(r.vat, r.props("b", nil), vat.Named("b")))
 		r.send(r.spawn(r.props("a", on{"pass": func(c actor.Context) { c.Forward(next) }})), "slow", "pass", "pass")
-		r.wantCleanShutdown()
+		r.wantLosses("(2 for object/b)")
 		wantLogged(r, late, 1)
 	})
 	run(t, "no restart", func(r *rig) {
 		r.send(r.spawn(r.props("a", nil), actors.Policy{On: actors.Stop}), "slow", "bug", "one", "two")
-		r.wantCleanShutdown()
+		r.wantLosses("(2 for object/a)")
 		wantLogged(r, failed+`" object=object/a messages=2`, 1)
+	})
+	run(t, "a child, when an operator stops its parent", func(r *rig) {
+		r.spawnWithChild(nil)
+		r.send(r.below("child"), "slow", "one", "two")
+		synctest.Wait()
+		fixture.Check(r.T, r.vat.StopActor(r.Context(), "object/a"))
+		wantLogged(r, `their mailboxes are dropped" object=object/a messages=2`, 1)
+		r.wantCleanShutdown()
 	})
 	run(t, "nothing dropped", func(r *rig) {
 		pid := r.spawn(r.props("a", nil))

@@ -2,6 +2,8 @@ package propsactor
 
 import (
 	"errors"
+	"strconv"
+	"sync/atomic"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
@@ -11,10 +13,14 @@ var (
 		"spawn an actor that spawns the router as its child, or use vat.SpawnPool")
 	errSpawnFunc = errors.New("the spawn function of the props has made no child of its parent: " +
 		"pass the props and the parent's context on to actor.DefaultSpawner")
+	errVersion = errors.New("this version of protoactor-go is not supported: its ActorProcess has no mailbox")
 )
 
-// Spawn starts an actor as the child of the host at cfg.Parent.
+// Spawn starts an actor as the child of the host at cfg.Parent. If another process has cfg.ID, it fails with actor.ErrNameExists.
 func Spawn(cfg Config, props *actor.Props) (_ *Actor, _ *actor.PID, err error) {
+	if mailboxField == nil {
+		return nil, nil, errVersion
+	}
 	// cfg.Parent now caches the host's process, so the actor never reports to a later host with the same name.
 	a := &Actor{cfg: cfg, host: HostAt(cfg.System, cfg.Parent), spawned: make(chan struct{})}
 	defer close(a.spawned)
@@ -24,8 +30,10 @@ func Spawn(cfg Config, props *actor.Props) (_ *Actor, _ *actor.PID, err error) {
 	a.host.Attach(a)
 
 	registry, id := cfg.System.ProcessRegistry, cfg.Parent.Id+"/actor"
-	if _, isTaken := registry.GetLocal(id); isTaken { // The actor of an earlier host has outlasted its StopTimeout.
-		id += registry.NextId()
+	if cfg.ID != nil {
+		id = *cfg.ID
+	} else if _, isTaken := registry.GetLocal(id); isTaken { // The actor of an earlier host has outlasted its StopTimeout.
+		id += NextID(cfg.System)
 	}
 	pid, err := spawnUnlessRouter(id, a.track(props), cfg)
 	if err != nil {
@@ -38,6 +46,11 @@ func Spawn(cfg Config, props *actor.Props) (_ *Actor, _ *actor.PID, err error) {
 		return nil, nil, errSpawnFunc
 	}
 	return a, pid, nil
+}
+
+// NextID returns a new suffix for an ID in system. It stands in for ProcessRegistry.NextId, which later versions call NextID.
+func NextID(system *actor.ActorSystem) string {
+	return "$" + strconv.FormatUint(atomic.AddUint64(&system.ProcessRegistry.SequenceID, 1), 36)
 }
 
 // spawnUnlessRouter calls the spawn function of props.
@@ -71,16 +84,21 @@ type parentContext struct {
 // under the child's ID before it spawns an actor. Self then aborts the spawn, so that no routee ever starts.
 func (c *parentContext) Self() *actor.PID {
 	process, isTaken := c.ActorSystem().ProcessRegistry.GetLocal(c.childID)
-	if _, isMember := process.(*Member); isTaken && !isMember {
-		c.hasSeenRouter = true
-		panic(errRouter)
+	switch process.(type) {
+	case *Member, *actor.ActorProcess: // If that is another actor, the spawn fails with ErrNameExists.
+	default:
+		if isTaken {
+			c.hasSeenRouter = true
+			panic(errRouter)
+		}
 	}
 	return c.self
 }
 
 // track returns a copy of props whose actors become members, as do their descendants. A pool passes it on to its routees.
 func (a *Actor) track(props *actor.Props) *actor.Props {
-	return props.Clone(actor.WithOnInit(a.join), actor.WithReceiverMiddleware(a.wrapReceive), actor.WithSpawnMiddleware(a.wrapSpawn))
+	return props.Clone(actor.WithOnInit(a.join), actor.WithReceiverMiddleware(a.wrapReceive),
+		actor.WithContextDecorator(guardForward), actor.WithSpawnMiddleware(a.wrapSpawn))
 }
 
 func (a *Actor) wrapSpawn(next actor.SpawnFunc) actor.SpawnFunc {
@@ -122,8 +140,10 @@ func (a *Actor) register(pid *actor.PID, isTop bool) *Member {
 	if !ok {
 		return nil
 	}
-	m := &Member{actor: a, pid: pid, process: process, isTop: isTop, terminated: make(chan struct{})}
+	m := &Member{actor: a, pid: pid, path: a.pathOf(pid), process: process, isTop: isTop, terminated: make(chan struct{})}
+	m.mailbox.queue = mailboxOf(process)
 	a.members.Store(pid, m)
+	a.cfg.Members.byPath.Store(m.path, m)
 	registry.LocalPIDs.GetBucket(pid.Id).Set(pid.Id, m)
 	return m
 }

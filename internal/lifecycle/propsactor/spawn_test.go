@@ -133,3 +133,19 @@ func TestRootActorsStayAsTheyAre(t *testing.T) {
 		r.want("panics", "")
 	})
 }
+
+// Forward refuses system messages, whoever the receiver is. The context keeps the interfaces of protoactor's own.
+func TestForwardKeepsSystemMessages(t *testing.T) {
+	withRig(t, func(r *rig) {
+		member, root := r.spawnB(nil), r.root.Spawn(r.props("root", nil))
+		defer r.root.Stop(root)
+		forward := func(c actor.Context) { c.Forward(member); c.Forward(root) }
+		child := r.props("child", on{"Started": func(c actor.Context) { forward(c); c.Stop(c.Self()) }})
+		pid := r.spawn(r.props("a", on{"Started": func(c actor.Context) { forward(c); c.Spawn(child) }, "Terminated": forward,
+			"hi": func(c actor.Context) { _ = c.(actor.Supervisor); forward(c) }}))
+		r.wantEcho(pid)
+		r.want("a", "Started Terminated hi")
+		r.want("b", "Started hi")
+		r.want("root", "Started hi")
+	})
+}

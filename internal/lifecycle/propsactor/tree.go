@@ -1,6 +1,7 @@
 package propsactor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -39,7 +40,7 @@ func (m *Member) Tree() *Node {
 		}
 	}
 	slices.SortFunc(all, func(a, b *Node) int { return strings.Compare(a.ID, b.ID) })
-	if len(all) == 0 || all[0].ID != m.name() {
+	if len(all) == 0 || all[0].ID != m.path {
 		return nil
 	}
 	// A member goes below its closest listed ancestor. A pool's proxy is no actor, and the pool can outlive its parent.
@@ -58,22 +59,31 @@ func (m *Member) Tree() *Node {
 func (m *Member) node() *Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n := &Node{ID: m.name(), State: "serving"}
+	n := &Node{ID: m.path, State: "serving"}
 	if !m.isTop {
 		n.Restarts, n.LastFailure, n.FailedAt = m.restarts, m.lastFailure, m.failedAt
 	}
 	switch {
 	case m.isStopping.Load():
 		n.State = "stopping"
-	case m.isSuspended:
+	case m.isSuspended.Load():
 		n.State = "restarting"
 	}
 	return n
 }
 
-func (m *Member) name() string { return nameOf(m.pid) }
+// name returns m's name in errors and events. The actor itself has that of its host.
+func (m *Member) name() string { return cmp.Or(m.HostName(), m.path) }
 
-// nameOf returns an actor's path below the vat.
+// pathOf returns a member's path in the vat's tree. That of a named actor is below its host, too, although its ID isn't.
+func (a *Actor) pathOf(pid *actor.PID) string {
+	if a.cfg.ID == nil {
+		return nameOf(pid)
+	}
+	return nameOf(a.cfg.Parent) + "/actor" + strings.TrimPrefix(pid.Id, *a.cfg.ID)
+}
+
+// nameOf returns the path of an actor whose ID is below the vat's.
 func nameOf(pid *actor.PID) string {
 	_, name, _ := strings.Cut(pid.Id, "/")
 	return name
@@ -97,7 +107,7 @@ func (m *Member) StopOnRequest(ctx context.Context) error {
 	case <-m.terminated:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%s is still stopping: %w", m.name(), context.Cause(ctx))
+		return fmt.Errorf("%s is still stopping: %w", m.path, context.Cause(ctx))
 	}
 }
 
@@ -113,7 +123,7 @@ func (m *Member) RestartOnRequest() error {
 
 func (m *Member) checkOperable() error {
 	if !m.isOperable.Load() {
-		return fmt.Errorf("%s is part of a router, or still starting: only its program can stop or restart it", m.name())
+		return fmt.Errorf("%s is part of a router, or still starting: only its program can stop or restart it", m.path)
 	}
 	return nil
 }

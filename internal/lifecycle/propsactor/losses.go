@@ -1,0 +1,144 @@
+package propsactor
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/asynkron/protoactor-go/actor"
+)
+
+// A cause is the reason why a stop has kept messages from a member.
+type cause uint8
+
+const (
+	afterPoison cause = iota
+	inChild
+	afterFailure
+	stillRunning
+	numCauses
+)
+
+// These complete an error for each cause.
+var (
+	problems = [numCauses]string{
+		afterPoison:  "were dropped, because their receivers had been poisoned",
+		inChild:      "were dropped, because their receivers stopped with their parents",
+		afterFailure: "were dropped, because their receivers had failed, and could not restart",
+		stillRunning: "were unfinished, because their receivers were still running",
+	}
+	remedies = [numCauses]string{
+		afterPoison:  "let the senders finish first, as by waiting for each one's PoisonFuture in BeforeStop",
+		inChild:      "in the parent's Stopping, wait for each child's PoisonFuture, senders first",
+		afterFailure: "fix the panic in the log, or allow more restarts with vat.Supervised",
+		stillRunning: "allow more time, or for a router, wait for each routee's PoisonFuture in its parent's Stopping",
+	}
+)
+
+// A loss is a member's name, and why it has missed messages.
+type loss struct {
+	name  string
+	cause cause
+}
+
+// maxNamed is how many receivers an error names for each cause.
+const maxNamed = 5
+
+// interrupt notes that m stops because its host does, and not because the program has stopped it. If the vat is stopping, the messages
+// that m misses from now on are losses.
+func (m *Member) interrupt() {
+	m.isInterrupted.Store(true)
+	if cfg := &m.actor.cfg; cfg.Stopping.Err() != nil {
+		cfg.Members.interrupted.Store(m.pid.Id, m)
+	}
+}
+
+// countDropped counts the work in the mailbox of a member that has terminated. It must run before the member's goroutine goes on, and
+// discards those messages.
+func (m *Member) countDropped() {
+	if !m.isInterrupted.Load() {
+		return
+	}
+	m.isCounted.Store(true)
+	n := m.mailbox.work(false)
+	if !m.isTop {
+		m.actor.droppedBelow.Add(int64(n))
+	}
+	m.actor.cfg.Members.countLoss(m, n)
+}
+
+// countLoss records that an interrupted member has missed n messages, if the vat is stopping.
+func (ms *Members) countLoss(m *Member, n int) {
+	if n == 0 || m.actor.cfg.Stopping.Err() == nil {
+		return
+	}
+	l := loss{m.name(), inChild}
+	if m.hasGivenUp.Load() {
+		l.cause = afterFailure
+	} else if m.isTop {
+		l.cause = afterPoison
+	}
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if ms.dropped == nil {
+		ms.dropped = map[loss]int{}
+	}
+	ms.dropped[l] += n
+}
+
+// NoteDeadLetter reports whether the vat's stop has caused a dead letter, and then logs and counts it. It must run on the sender's
+// goroutine. A member doesn't see all such messages, because a new PID with its ID leads straight to the dead letters.
+func (ms *Members) NoteDeadLetter(letter *actor.DeadLetterEvent) bool {
+	found, _ := ms.interrupted.Load(letter.PID.Id)
+	m, ok := found.(*Member)
+	if !ok || !isLocal(m.actor.cfg.System, letter.PID) {
+		return false
+	}
+	m.actor.warnOfLateMessage(letter.Message)
+	if m.isWork(letter.Message) {
+		ms.countLoss(m, 1)
+	}
+	return true
+}
+
+// isLocal reports whether pid belongs to system. One that was made before remote started has protoactor's default address.
+func isLocal(system *actor.ActorSystem, pid *actor.PID) bool {
+	return pid.Address == system.Address() || pid.Address == "nonhost"
+}
+
+// Losses describes the messages that the vat's stop has dropped, and the work of members that still run, such as routees. The result
+// wraps closed. It is nil if there are no such messages.
+func (ms *Members) Losses(closed error) error {
+	all := map[loss]int{}
+	for _, found := range ms.byPath.Range {
+		if m := found.(*Member); m.isInterrupted.Load() || !m.isStopping.Load() {
+			all[loss{m.name(), stillRunning}] += m.mailbox.work(m.isBusy.Load())
+		}
+	}
+	ms.mu.Lock()
+	maps.Copy(all, ms.dropped)
+	ms.mu.Unlock()
+
+	largestFirst := slices.SortedFunc(maps.Keys(all), func(a, b loss) int { return cmp.Or(all[b]-all[a], strings.Compare(a.name, b.name)) })
+	var errs []error
+	for c := range numCauses {
+		total, receivers := 0, []string(nil)
+		for _, l := range largestFirst {
+			if l.cause == c && all[l] > 0 {
+				total += all[l]
+				receivers = append(receivers, fmt.Sprintf("%d for %s", all[l], l.name))
+			}
+		}
+		if more := len(receivers) - maxNamed; more > 0 {
+			receivers = append(receivers[:maxNamed], fmt.Sprintf("the rest for %d more", more))
+		}
+		if total > 0 {
+			errs = append(errs, fmt.Errorf("%d messages to protoactor-go actors %s (%s): %s (see docs/protoactor.md#stopping): %w",
+				total, problems[c], strings.Join(receivers, ", "), remedies[c], closed))
+		}
+	}
+	return errors.Join(errs...)
+}

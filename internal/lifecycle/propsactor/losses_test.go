@@ -1,0 +1,339 @@
+package propsactor_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+	"github.com/asynkron/protoactor-go/router"
+	"github.com/asynkron/protoactor-go/scheduler"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
+	"github.com/vatwork/vatwork/vat"
+)
+
+func sleep(actor.Context) { time.Sleep(time.Second) }
+
+// slowly returns a handler that takes a second, and then sends messages.
+func slowly(to *actor.PID, messages ...any) func(actor.Context) {
+	return func(c actor.Context) {
+		sleep(c)
+		for _, msg := range messages {
+			c.Send(to, msg)
+		}
+	}
+}
+
+// spawnB spawns object/b.
+func (r *rig) spawnB(handlers on) *actor.PID {
+	defer synctest.Wait()
+	return fixture.Must(vat.SpawnProps(r.vat, r.props("b", handlers), vat.Named("b")))
+}
+
+// tick makes a scheduler send "tick" ten times a second, until the test ends.
+func (r *rig) tick(to *actor.PID) (cancel func()) {
+	return scheduler.NewTimerScheduler(r.root).SendRepeatedly(0, 100*time.Millisecond, to, "tick")
+}
+
+func (r *rig) pool(size int, handlers on) *actor.Props {
+	return router.NewRoundRobinPool(size, actor.WithFunc(r.receiver("routee", handlers)))
+}
+
+// filter is middleware that keeps "spam" from the actor.
+var filter = actor.WithReceiverMiddleware(func(next actor.ReceiverFunc) actor.ReceiverFunc {
+	return func(c actor.ReceiverContext, e *actor.MessageEnvelope) {
+		if e.Message != "spam" {
+			next(c, e)
+		}
+	}
+})
+
+// slowTicks is mailbox middleware that holds up each tick on its way into the mailbox.
+type slowTicks struct{ mailboxStats }
+
+func (slowTicks) MessagePosted(msg any) {
+	if msg == "tick" {
+		time.Sleep(time.Minute)
+	}
+}
+
+// A shutdowner is an actor's state with a Shutdown method.
+type shutdowner func()
+
+func (f shutdowner) Shutdown() { f() }
+
+func TestStopReportsLateMessages(t *testing.T) {
+	const two = "2 messages to protoactor-go actors were dropped, because their receivers had been poisoned (2 for object/b)"
+	run(t, "from a message that began before the stop", func(r *rig) {
+		r.send(r.spawn(r.props("a", on{"job": slowly(r.spawnB(nil), "one", "two")})), "job")
+		synctest.Wait()
+		r.wantLosses(two, "PoisonFuture in BeforeStop")
+	})
+	run(t, "to a new PID with the ID", func(r *rig) {
+		b := r.vat.ActorSystem().NewLocalPID(r.spawnB(nil).Id)
+		r.spawn(r.props("a", on{"Stopping": slowly(b, "one", "two")}))
+		r.wantLosses(two)
+	})
+	run(t, "to an actor in Stopping", func(r *rig) {
+		b := r.spawnB(on{"Stopping": func(actor.Context) { time.Sleep(2 * time.Second) }})
+		r.spawn(r.props("a", on{"Stopping": slowly(b, "one", "two")}))
+		r.wantLosses(two)
+	})
+	run(t, "requests, but not their DeadLetterResponse", func(r *rig) {
+		b := r.spawnB(nil)
+		r.spawn(r.props("a", on{"Stopping": func(c actor.Context) { sleep(c); c.Request(b, "one"); c.Request(b, "two") }}))
+		r.wantLosses(two)
+	})
+	run(t, "from a continuation", func(r *rig) {
+		b := r.spawnB(nil)
+		r.send(r.spawn(r.props("a", on{"job": func(c actor.Context) {
+			c.ReenterAfter(actor.NewFuture(c.ActorSystem(), time.Second/2), func(any, error) { r.send(b, "one", "two") })
+		}})), "job", "slow")
+		r.wantLosses(two)
+	})
+	run(t, "from a Shutdown method", func(r *rig) {
+		b := r.spawnB(nil)
+		fixture.Must(vat.SpawnPrivate(r.vat, func(context.Context, vat.Actor) (shutdowner, error) {
+			return func() { time.Sleep(time.Second); r.send(b, "one", "two") }, nil
+		}))
+		r.wantLosses(two)
+	})
+}
+
+func TestStopReportsMailboxesOfChildren(t *testing.T) {
+	const two = "stopped with their parents (2 for object/a/actor/child)"
+	run(t, "jobs", func(r *rig) {
+		r.spawnWithChild(nil)
+		r.send(r.below("child"), "done", "slow", "one", "two")
+		synctest.Wait()
+		r.wantLosses(two, "in the parent's Stopping")
+	})
+	run(t, "jobs between ticks and filtered messages", func(r *rig) {
+		r.spawnWithChild(on{"long": func(actor.Context) { time.Sleep(30 * time.Second) }}, filter)
+		defer r.tick(r.below("child"))()
+		r.send(r.below("child"), "spam", "done")
+		time.Sleep(20*time.Second + time.Millisecond)
+		r.send(r.below("child"), "long", "one")
+		time.Sleep(25 * time.Second)
+		r.send(r.below("child"), "two")
+		r.wantLosses(two)
+	})
+	run(t, "a job before a tick that is being posted", func(r *rig) {
+		r.spawnWithChild(nil, actor.WithMailbox(actor.Unbounded(slowTicks{})))
+		r.send(r.below("child"), "slow", "one", "two")
+		synctest.Wait()
+		defer r.tick(r.below("child"))()
+		r.wantLosses(two)
+	})
+	run(t, "a sibling's result", func(r *rig) {
+		r.spawn(r.props("a", on{"Started": func(c actor.Context) {
+			child := fixture.Must(c.SpawnNamed(r.props("child", nil), "child"))
+			c.Send(c.Spawn(r.props("sibling", on{"job": slowly(child, "one", "two")})), "job")
+		}}))
+		r.wantLosses(two)
+	})
+	run(t, "a pool that goes on", func(r *rig) {
+		r.spawn(r.props("a", on{"Started": spawning("pool", r.pool(7, nil))}))
+		for range 14 {
+			r.send(r.below("pool"), "slow")
+		}
+		synctest.Wait()
+		r.wantLosses("14 messages to protoactor-go actors were unfinished", "(2 for object/a/actor/pool/router/$", "the rest for 2 more)")
+	})
+}
+
+// None of these programs loses work, so the stop must succeed.
+func TestStopIgnoresOtherMessages(t *testing.T) {
+	family := func(r *rig, handlers on) (top, child *actor.PID) {
+		withChild := on{"Started": spawning("child", r.props("child", handlers))}
+		for event, handler := range handlers {
+			withChild[event] = handler
+		}
+		return r.spawn(r.props("a", withChild)), r.below("child")
+	}
+	for name, program := range map[string]func(r *rig) (cancel func()){
+		"idle": func(r *rig) func() {
+			r.wantEcho(r.spawnFamily())
+			r.wantEcho(r.below("child/leaf"))
+			r.wantEcho(r.below("pool"))
+			return nil
+		},
+		"ticks during Stopping": func(r *rig) func() {
+			top, child := family(r, on{"Stopping": sleep})
+			cancelTop, cancelChild := r.tick(top), r.tick(child)
+			return func() { cancelTop(); cancelChild() }
+		},
+		"ticks that pile up at a child": func(r *rig) func() {
+			r.spawnWithChild(on{"tick": sleep})
+			r.wantEcho(r.below("child"))
+			return r.tick(r.below("child"))
+		},
+		"ticks that pile up at a pool": func(r *rig) func() {
+			r.spawn(r.props("a", on{"Started": spawning("pool", r.pool(2, on{"tick": sleep}))}))
+			return r.tick(r.below("pool"))
+		},
+		"a child's own scheduler": func(r *rig) func() {
+			cancel := make(chan scheduler.CancelFunc, 1)
+			r.spawnWithChild(on{"tick": sleep, "Started": func(c actor.Context) {
+				timers := scheduler.NewTimerScheduler(c)
+				timers.SendOnce(time.Second, c.Self(), "once")
+				cancel <- timers.RequestRepeatedly(0, 100*time.Millisecond, c.Self(), "tick")
+			}})
+			return <-cancel
+		},
+		"ticks for an actor that can't start": func(r *rig) func() {
+			return r.tick(r.spawn(r.props("a", on{"Started": crash}), actors.Policy{Restarts: 1000, Backoff: time.Hour}))
+		},
+		"a goroutine's ticker, and timers": func(r *rig) func() {
+			top, child := family(r, on{"Stopping": sleep})
+			for i := range 80 {
+				time.AfterFunc(time.Duration(i)*100*time.Millisecond, func() { r.send(child, "timer") })
+			}
+			go func() {
+				for range 80 {
+					time.Sleep(100 * time.Millisecond)
+					r.send(top, "tick")
+					r.send(child, "tick")
+				}
+			}()
+			return nil
+		},
+		"a receive timeout": func(r *rig) func() {
+			r.spawnWithChild(on{"Started": func(c actor.Context) { c.Send(c.Self(), "slow") }, "slow": func(c actor.Context) {
+				c.Send(c.Self(), &actor.ReceiveTimeout{})
+				time.Sleep(5 * time.Second)
+			}})
+			return nil
+		},
+		"filtered messages": func(r *rig) func() {
+			r.spawnWithChild(nil, filter)
+			r.send(r.below("child"), "spam", "spam")
+			return nil
+		},
+		"a stash": func(r *rig) func() {
+			var once sync.Once
+			r.spawnWithChild(on{"keep": func(c actor.Context) { once.Do(c.Stash) }})
+			r.send(r.below("child"), "keep", "bug")
+			return nil
+		},
+		"a router's management": func(r *rig) func() {
+			r.spawn(r.props("a", on{"Started": spawning("pool", r.pool(2, nil))}))
+			fixture.Must(r.root.RequestFuture(r.below("pool"), &router.GetRoutees{}, time.Second).Result())
+			return nil
+		},
+		"a watcher that forwards its notices": func(r *rig) func() {
+			b := r.spawnB(nil)
+			forward := func(c actor.Context) { c.Forward(b) }
+			r.spawn(r.props("a", on{"Started": func(c actor.Context) { c.Watch(b); c.Spawn(r.props("child", nil)) }, "Terminated": forward,
+				"Stopping": func(c actor.Context) { sleep(c); forward(c); c.Poison(b); c.Unwatch(b) }, "Stopped": forward}))
+			return nil
+		},
+		"a goodbye that may be lost": func(r *rig) func() {
+			r.spawn(r.props("a", on{"Stopping": slowly(r.spawnB(nil), optional{})}))
+			return nil
+		},
+		"a child that the program stops": func(r *rig) func() {
+			pid := r.spawn(r.props("a", on{"Started": spawning("child", r.props("child", on{"quit": func(c actor.Context) {
+				time.Sleep(4 * time.Second)
+				c.Stop(c.Self())
+			}})), "long": func(actor.Context) { time.Sleep(5 * time.Second) }}))
+			r.send(r.below("child"), "quit", "unwanted")
+			r.send(pid, "long")
+			return nil
+		},
+		"an actor that the program has stopped": func(r *rig) func() {
+			b := r.spawnB(nil)
+			r.root.Stop(b)
+			r.spawn(r.props("a", on{"Stopping": slowly(b, "one")}))
+			return nil
+		},
+	} {
+		run(t, name, func(r *rig) {
+			if cancel := program(r); cancel != nil {
+				defer cancel()
+			}
+			time.Sleep(3050 * time.Millisecond)
+			r.wantCleanShutdown()
+		})
+	}
+}
+
+type optional struct{}
+
+func (optional) IgnoreDeadLetterLogging() {}
+
+// These are the remedies in the errors.
+func TestRemediesLoseNothing(t *testing.T) {
+	run(t, "senders first", func(r *rig) {
+		a := r.spawn(r.props("a", on{"job": slowly(r.spawnB(nil), "result")}))
+		r.send(a, "job", "job")
+		fixture.Check(r.T, r.root.PoisonFuture(a).Wait())
+		r.wantCleanShutdown()
+		r.want("b", "Started result result Stopping Stopped")
+	})
+	run(t, "routees", func(r *rig) {
+		r.spawn(r.props("a", on{"Started": spawning("pool", r.pool(1, nil)), "Stopping": func(c actor.Context) {
+			routees := fixture.Must(c.RequestFuture(r.below("pool"), &router.GetRoutees{}, time.Second).Result())
+			for _, routee := range routees.(*router.Routees).PIDs {
+				fixture.PanicIf(c.PoisonFuture(routee).Wait())
+			}
+		}}))
+		r.send(r.below("pool"), "slow", "queued")
+		r.wantCleanShutdown()
+		r.want("routee", "Started slow queued Stopping Stopped")
+	})
+}
+
+func TestDeadLettersAreLogged(t *testing.T) {
+	run(t, "with a limit for each PID", func(r *rig) {
+		system := r.vat.ActorSystem()
+		for range 1000 {
+			r.send(system.NewLocalPID("warehouse"), "secret")
+		}
+		r.root.Request(system.NewLocalPID("vat/object/depot/actor"), 7)
+		log := r.log.String()
+		if strings.Count(log, "warehouse") != 2 || !strings.Contains(log, "vat/object/depot/actor") || strings.Contains(log, "secret") {
+			r.Errorf("the log is\n%s", log)
+		}
+	})
+	run(t, "but not those of the runtime", func(r *rig) {
+		pid, missing := r.spawn(r.props("a", on{"respond": func(c actor.Context) { c.Respond("to nobody") }})), r.vat.PID("object/gone")
+		ctx, cancel := context.WithTimeout(r.Context(), time.Millisecond)
+		defer cancel()
+		_, err := actors.Ask[string](ctx, r.vat.ActorSystem(), pid, "slow", nil)
+		fixture.WantError(r.T, err, "deadline")
+		r.send(pid, "respond")
+		fixture.Check(r.T, r.root.PoisonFuture(missing).Wait())
+		fixture.Check(r.T, r.root.StopFuture(missing).Wait())
+		_, err = r.root.RequestFuture(missing, &vat.Inspect{}, time.Second).Result()
+		fixture.WantError(r.T, err, "dead letter")
+		_, err = actors.SpawnBelow(r.vat.ActorSystem(), missing, "child", r.props("", nil))
+		fixture.WantError(r.T, err, "has stopped")
+		r.wantCleanShutdown()
+		if log := r.log.String(); log != "" {
+			r.Errorf("the log is\n%s", log)
+		}
+	})
+}
+
+// A pipeline's error counts exactly the jobs that didn't get through, however the stop interleaves with them.
+func TestEachJobIsDoneOrCounted(t *testing.T) {
+	withRig(t, func(r *rig) {
+		const jobs = 200
+		pause := func(actor.Context) { time.Sleep(time.Millisecond) }
+		b := r.spawnB(on{"job": pause})
+		a := r.spawn(r.props("a", on{"job": func(c actor.Context) { pause(c); c.Forward(b) }}))
+		for range jobs {
+			r.send(a, "job")
+		}
+		time.Sleep(50 * time.Millisecond)
+		err := r.shutdown()
+		fixture.WantError(r.T, err, fmt.Sprintf("(%d for object/b)", jobs-strings.Count(r.seen("b"), "job")))
+	})
+}

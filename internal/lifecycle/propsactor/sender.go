@@ -1,0 +1,81 @@
+package propsactor
+
+import (
+	"path"
+	"runtime"
+	"strings"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
+)
+
+// This file decides which messages are work, whose loss a stop reports. protoactor's messages have no context, and a tick looks like
+// any other message, so only the sender's goroutine can tell.
+
+// receiving has the member whose message each goroutine handles.
+var receiving pool.Local[Member]
+
+// Receiving returns the member whose message the calling goroutine handles, or nil.
+func Receiving() *Member { return receiving.Of(pool.CurrentGoroutine()) }
+
+// IsOfProgram reports whether msg is a message of the program that it expects to arrive, and no notice of protoactor.
+func IsOfProgram(msg any) bool {
+	switch actor.UnwrapEnvelopeMessage(msg).(type) {
+	case actor.SystemMessage, actor.AutoReceiveMessage, actor.MailboxMessage, actor.IgnoreDeadLetterLogging,
+		*actor.ReceiveTimeout, *actor.DeadLetterResponse, *actor.DeadLetterEvent:
+		return false
+	}
+	return true
+}
+
+// isWork reports whether msg, which the calling goroutine sends to m, is work. A scheduler's messages never are. Once the actor has
+// been poisoned, neither are those of other goroutines, such as tickers and remote's readers: the stop doesn't wait for them.
+func (m *Member) isWork(msg any) bool {
+	a := m.actor
+	switch {
+	case !IsOfProgram(msg):
+		return false
+	case Receiving() != nil:
+		return true
+	case a.isPoisoned.Load():
+		return isInActor() || a.cfg.Members.IsCallerAwaited()
+	case m.isTop && a.cfg.Stopping.Err() == nil && !m.isSuspended.Load():
+		return true // It will finish its mailbox, so spare the sender the look at its stack.
+	}
+	return !isInScheduler()
+}
+
+// isInScheduler reports whether the calling goroutine is a timer of protoactor's package scheduler. It goes by the file of the goroutine's
+// first function, because inlining changes the names of closures.
+func isInScheduler() bool {
+	var callers [32]uintptr
+	n := runtime.Callers(4, callers[:]) // It begins with the caller of Member.SendUserMessage.
+	if n < 2 || n == len(callers) {
+		return false
+	}
+	pc := callers[n-2] - 1 // The last one is runtime.goexit.
+	file, _ := runtime.FuncForPC(pc).FileLine(pc)
+	dir, _ := path.Split(file)
+	return strings.HasSuffix(dir, "/scheduler/") && strings.Contains(dir, "protoactor-go")
+}
+
+// isInActor reports whether the calling goroutine runs any protoactor actor. Unlike Receiving, it finds the continuations of
+// ReenterAfter, the program's middleware, and actors outside the vat's tree.
+func isInActor() bool {
+	return isCalledBy(func(function string) bool {
+		return strings.HasPrefix(function, "github.com/asynkron/protoactor-go/actor.(*actorContext).Invoke")
+	})
+}
+
+// isCalledBy reports whether one of the closest functions on the stack matches.
+func isCalledBy(matches func(function string) bool) bool {
+	var callers [128]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
+	for {
+		frame, more := frames.Next()
+		if isMatch := matches(frame.Function); isMatch || !more {
+			return isMatch
+		}
+	}
+}
