@@ -107,10 +107,9 @@ func TestPlainActorsAreLogged(t *testing.T) {
 		_ = root.PoisonFuture(pid).Wait()
 		root.Send(pid, "too late")
 		lines := strings.Split(strings.TrimSpace(log()), "\n")
-		if len(lines) != 2 || !strings.Contains(lines[0], `msg="low stock" item=7`) || !strings.Contains(lines[1], `ERROR msg="actor panicked"`) ||
-			!strings.Contains(lines[1], "broken ledger") || !strings.Contains(lines[1], "pid_test.go") {
-			t.Errorf("the log is %q, want the actor's line, and its panic with the stack", lines)
+		if len(lines) != 3 || !strings.Contains(lines[0], `msg="low stock" item=7`) || !strings.Contains(lines[1], `ERROR msg="actor panicked"`) ||
+			!strings.Contains(lines[1], "broken ledger") || !strings.Contains(lines[1], "pid_test.go") || !strings.Contains(lines[2], "dead letter") {
+			t.Errorf("the log is %q, want the actor's line, its panic with the stack, and the late message", lines)
 		}
-		time.Sleep(time.Second) // protoactor counts dead letters on a goroutine.
 	})
 }
