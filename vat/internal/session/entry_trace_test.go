@@ -49,6 +49,8 @@ func (s *search) show(x step) string {
 		return slices.DeleteFunc(slices.Concat(s.plan.setup, s.plan.script), func(line string) bool { return line[:1] != vat })[done]
 	case resumes:
 		return vat + " continues " + x.event.method
+	case endsRead:
+		return vat + " ends a read"
 	case picksUp:
 		return vat + " runs its background pickups"
 	case endsGrace:

@@ -74,6 +74,7 @@ const (
 	runsScript
 	resumes
 	picksUp
+	endsRead
 	endsGrace
 	fallsSilent
 	redials
@@ -151,6 +152,9 @@ func (v *scriptedVat) ownEvents() (all []event) {
 	isContact := func(r *graph.Reference) bool { return r.Contact() != nil }
 	if p := &v.core.pickups; len(p.due)+len(p.failed)+len(p.answers) > 0 || slices.ContainsFunc(v.core.graph.Contacts, isContact) {
 		all = append(all, event{kind: picksUp})
+	}
+	if len(v.core.markers) > 0 {
+		all = append(all, event{kind: endsRead})
 	}
 	for peer, p := range v.peers {
 		if p.session != nil && resultsWaitFor(p.session) {
@@ -232,6 +236,8 @@ func (v *scriptedVat) handle(e event) {
 		v.resume(e.method)
 	case picksUp:
 		v.turn(func() { v.core.AgeContacts(); v.core.AgeContacts(); v.core.AdvanceHandoffs() })
+	case endsRead:
+		v.turn(v.core.EndRead)
 	case endsGrace:
 		v.turn(func() { v.core.Tick(connectGrace) })
 	case fallsSilent:

@@ -176,12 +176,12 @@ var failingTurns = []failingTurn{
 		b.held.Put(b.call())
 		return b.fromCallee(rpc.Message{Kind: rpc.ThirdPartyAnswer, ID: 1<<30 + 1, Completion: &rpc.Completion{Introducer: "peer", Nonce: rpc.Nonce{4}}})
 	}},
-	{"results release the marker", func(b *testbed) func() {
+	{"end of a read sends the marker", func(b *testbed) func() {
 		b.forwardBoth()
 		b.answeredByThird()()
 		b.held = b.calls[0].Results.At(paths[0])
 		b.held.Put(b.call())
-		return b.fromCallee(rpc.Message{Kind: rpc.Return, ID: 1 << 30, Payload: rpc.Payload{Content: earlyContent{}, Caps: []rpc.Descriptor{{Kind: rpc.SenderHosted, ID: 2}}}})
+		return b.v.EndRead
 	}},
 	{"marker comes back", func(b *testbed) func() {
 		b.s.importPromise(1).Put(b.call())
@@ -333,6 +333,9 @@ func (b *testbed) receive(m rpc.Message) func() {
 
 // check returns what is wrong after a turn has failed. sessions are the sessions that existed before the turn.
 func (b *testbed) check(sessions []*Session) string {
+	if f := b.v.Turn(b.v.EndRead); f != nil {
+		return fmt.Sprintf("the read cannot end: %v\n%s", f, f.Stack)
+	}
 	if o := b.about; o != nil {
 		b.v.Turn(func() { o.Fail(errCanceled) })
 	}
