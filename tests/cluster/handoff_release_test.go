@@ -76,6 +76,7 @@ func playHandoff(t *testing.T, programs map[string]string, isRecipientOld bool) 
 	}
 	do("await pickups", "<nil>")
 	do("pipeline", "<nil>")
+	do("chain", "<nil>")
 	do("watch", "<nil>")
 	require(t, bob.cmd.Process.Kill())
 	do("call", "<nil>")
