@@ -10,6 +10,11 @@
 // produces a causal order, in which a message follows the earlier messages on its link and everything that its sender
 // had received. Concurrent messages are sorted by row, so the output is deterministic.
 //
+// # Markers
+//
+// To keep calls in order, a vat sometimes sends a marker behind them: a call that no object implements. A Line has it as it is on the
+// wire. [WriteText] and [WriteMermaid] print the call as "(marker)", and its normal answer as "marker arrived".
+//
 // # Ownership
 //
 // A Line shares no memory with the message that it was read from. The functions neither modify nor retain their

@@ -13,12 +13,13 @@ func WriteMermaid(w io.Writer, participants []string, messages []Message) error 
 	for _, p := range participants {
 		fmt.Fprintf(&b, "    participant %s\n", mermaidText(p))
 	}
-	for _, m := range messages {
+	texts := textsOf(messages)
+	for i, m := range messages {
 		row := ""
 		if m.Row > 0 {
 			row = fmt.Sprintf("[%d] ", m.Row)
 		}
-		fmt.Fprintf(&b, "    %s->>%s: %s%s\n", mermaidText(m.From), mermaidText(m.To), row, mermaidText(m.text()))
+		fmt.Fprintf(&b, "    %s->>%s: %s%s\n", mermaidText(m.From), mermaidText(m.To), row, mermaidText(texts[i]))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

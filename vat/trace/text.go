@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"unicode"
+
+	"github.com/vatwork/vatwork/internal/builtincall"
 )
 
 // WriteText writes a line for each message: its row, if that is above zero, the two vats, and the contents in
@@ -14,12 +16,13 @@ func WriteText(w io.Writer, messages []Message) error {
 	for _, m := range messages {
 		from, to = max(from, len(m.From)), max(to, len(m.To))
 	}
-	for _, m := range messages {
+	texts := textsOf(messages)
+	for i, m := range messages {
 		row := ""
 		if m.Row > 0 {
 			row = fmt.Sprint(m.Row)
 		}
-		if _, err := fmt.Fprintf(w, "%3s  %-*s -> %-*s  %s\n", row, from, m.From, to, m.To, oneLine(m.text())); err != nil {
+		if _, err := fmt.Fprintf(w, "%3s  %-*s -> %-*s  %s\n", row, from, m.From, to, m.To, oneLine(texts[i])); err != nil {
 			return err
 		}
 	}
@@ -66,7 +69,9 @@ func (l Line) text() string {
 
 func (l Line) callText() string {
 	method := l.Method
-	if strings.HasPrefix(l.Interface, "0x") {
+	if _, label := builtincall.Classify(l.Interface, l.Method); label != "" {
+		method = "(" + label + ")"
+	} else if strings.HasPrefix(l.Interface, "0x") {
 		method = l.Interface + "." + method // The number of the method says nothing alone.
 	}
 	text := fmt.Sprintf("call %s %s on %s", number(l.ID), method, l.Target)
