@@ -78,6 +78,14 @@ interface Control {
 
   forgetOwner @21 (kind :Text) -> (found :Bool, name :Text, id :Text);
   # Makes the cluster forget the node that owns a file-backed kind, and returns that node. Fails while it serves the kind.
+
+  trace @22 () -> (tracer :Tracer);
+  # Records the messages of the node's program, until the tracer is released.
+}
+
+interface Tracer {
+  next @0 () -> (json :Text);
+  # Returns the oldest messages that it hasn't returned yet, as a TraceBatch in JSON. If there are none, it waits briefly.
 }
 
 struct Waiting {

@@ -229,6 +229,14 @@ func (x Control) ForgetOwner(ctx context.Context, kind string) (found bool, name
 	return found, name, id, r.Err()
 }
 
+// Records the messages of the node's program, until the tracer is released.
+func (x Control) Trace(ctx context.Context) (tracer Tracer) {
+	c := ref.Begin(ctx, x.Ref, &control_trace, capnp.ObjectSize{}, 0)
+	tracer = Tracer{Ref: c.Ref(0)}
+	c.Send()
+	return tracer
+}
+
 // ControlServer has the methods of an object.
 type ControlServer interface {
 	Status(ctx context.Context) (status Status, err error)
@@ -279,6 +287,8 @@ type ControlServer interface {
 	Stop(ctx context.Context, id string) (found bool, err error)
 	// Makes the cluster forget the node that owns a file-backed kind, and returns that node. Fails while it serves the kind.
 	ForgetOwner(ctx context.Context, kind string) (found bool, name string, id string, err error)
+	// Records the messages of the node's program, until the tracer is released.
+	Trace(ctx context.Context) (tracer Tracer, err error)
 }
 
 // NewControl returns a reference to a new object, which runs its calls one at a time.
@@ -570,6 +580,63 @@ func ControlMethods(all []ref.Method, s ControlServer) []ref.Method {
 			r.SetText(1, id)
 			return r.Err()
 		}),
+		ref.Handle(&control_trace, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			tracer, err := s.Trace(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, tracer.Ref)
+			return r.Err()
+		}),
+	)
+}
+
+type Tracer struct{ ref.Ref }
+
+// Returns the oldest messages that it hasn't returned yet, as a TraceBatch in JSON. If there are none, it waits briefly.
+func (x Tracer) Next(ctx context.Context) (json string, err error) {
+	c := ref.Begin(ctx, x.Ref, &tracer_next, capnp.ObjectSize{}, 0)
+	r := c.Wait()
+	defer c.End()
+	return r.Text(0), r.Err()
+}
+
+// TracerServer has the methods of an object.
+type TracerServer interface {
+	// Returns the oldest messages that it hasn't returned yet, as a TraceBatch in JSON. If there are none, it waits briefly.
+	Next(ctx context.Context) (json string, err error)
+}
+
+// NewTracer returns a reference to a new object, which runs its calls one at a time.
+func NewTracer(s TracerServer) Tracer {
+	return Tracer{Ref: ref.New(TracerMethods(nil, s), s)}
+}
+
+// TracerFunc returns a new Tracer that calls f for Next.
+func TracerFunc(f func(ctx context.Context) (json string, err error)) Tracer {
+	return NewTracer(tracer_func(f))
+}
+
+type tracer_func func(ctx context.Context) (json string, err error)
+
+func (f tracer_func) Next(ctx context.Context) (json string, err error) {
+	return f(ctx)
+}
+
+// TracerMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func TracerMethods(all []ref.Method, s TracerServer) []ref.Method {
+	return append(all,
+		ref.Handle(&tracer_next, func(ctx context.Context, c *ref.Incoming) error {
+			json, err := s.Next(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(json))
+			r.SetText(0, json)
+			return r.Err()
+		}),
 	)
 }
 
@@ -675,6 +742,8 @@ var (
 	control_restart          = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 19, InterfaceName: "control.capnp:Control", MethodName: "restart"}
 	control_stop             = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 20, InterfaceName: "control.capnp:Control", MethodName: "stop"}
 	control_forgetOwner      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 21, InterfaceName: "control.capnp:Control", MethodName: "forgetOwner"}
+	control_trace            = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 22, InterfaceName: "control.capnp:Control", MethodName: "trace"}
+	tracer_next              = capnp.Method{InterfaceID: 0xbf7596e5d5dd04cd, MethodID: 0, InterfaceName: "control.capnp:Tracer", MethodName: "next"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -685,40 +754,43 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNq8Wn1wFFW2v+f2hGaEZNLpSUgiMPIlEh9fQR6Y96wZoj6ER5QOUOArfe91ZppkIDMTujsEqIcxikp8IoU+ebCKG1yjhv3QsKsLu8CCH6goloq4pbWssuX3
-lrvllljCLs7WvT339p0wk0mrtX8l6T73d3/nd88959zbmfE3f8Q3szhchrD2VtGwtK1tSf7riL/0IRiOsLrbb6qKf746zz8H4fT2m+8q8+8LbEVKieQaIlAn
-Fe9Vt/hlhGZ1++8qUpViGaH0HHltvG9R73GkVABCPvJ2XPF4QL70fRM7dr2yYeufnTdFQF4ZxTWAQK0qDiNIX7qx55J1repWYWicvPelnxz98f2nTjx+Thx6
-sLiWDNXJ0G+CpydseXPbbcJrKCkjr5+myO+Wfbpv52cL/oq0CsDM4khJNbE4W/wkgvR8e0+s7+LVbwhzv0AQfOkX//fBsTuq1WfFuf0BOvRgCQHvl4+Zz6Xv
-Pi4aNATqiAEEwgh+Ezm76ZWldT1aBfD3JwP15P2CQAeC9KnNl3WO+8G4HyPR4oFSyv94gLA7tf/yV619v9wrsNtZWk3Y7XgktX9E9O394uSnSqky20oJu/St
-B79cvlc7lwF3FkSh7E5Sg//eE/vDvr2nb88gYGKwW6H+VSmE3k13/kuveWZEl4jwoTKeGOxUCEL7R2/PGB7tulfkMKWMLuwparCtY8Jjvf+5+WsRIVFGSY4r
-IwalRdd1vNF37n7BvzVlNGjK9WRv+SH5c+FNexmNiWU9k+X79lzzgTjr/jJKK0FBX3v1j93P/3BFjzjreYdWPzV4Y8a2j367YtabIsI8lRqcoQaPtZWM33Dy
-xCbR4A6V8r5SJQbxY5OXHHhn852iwcsq5bCRGrw4+UerLjpy5nbRoDhIpzhCDfoeeCT2uPLumaxNEVxIDPxBGrqK2XKPKfeI0gQbiQDrZm+/5fW68k3Cm/VB
-Ks1tI6e3l+xZ97YIejxIea+hoH23HD388ZyjXeKaLys3icHLQbLm/35j19Qds2uzYnp3+QZisKycIBxvatMu365szYrZSRXUs13lBGLcvbWfTdhQ051l0VtB
-WYypIBa1z//08DtfPfiBuEBTRtHI20UNnmuwnnlU/dmhLIi+UVTfcaOIxaXXV/6k+LZQVuh97hjsHkV4ftz/X2f9h04/LM4xs5LS/JAa/NvXX3XNnnb1HSJC
-u2MwpZIYyDeqj1Ysrf+TiLC/krqRoAY3vrfz2Imb+7PUPl9Jd28/NWiqlJI3dY/6RkSYV0X9PEMNru+8af7cmhNZUdJdRYPgqipiMOnLYW/N+uzoU0wIumAN
-1Y3EoruKZIjmTydb/z+r4nWklQC4WZpaqv6L96oLqslv11YT48Rcaevv533yFDHGgjFhpnaN3qOeJcazzlQvBwTpc0/MeW198+GXBkJT64Nj9qhrRtMNPTpE
-rO99bMHGB/753K8R+BFWy8duUPvGjFKfHkMqySdf+Nde8eyUnyMlILmGZDeN/ZUKYwne+THz1Unkt/SRPZcl1jx03d1IGeUuzFi6tFPGElEOzOxeWnX0xUOi
-wcGxdOUS1CCetA0zqbfi6dFU0jZTrexneFpUb0u2aaUAQnWrqndVVMrrXZUUpc4VQSmu67zagelcrsfteLI5vMTW7XYr3GAkmgxTGw44/f7l6yeUdvYdQlop
-hnmjIf30NSWXwjMzTiOtEsO8uQAjEVKgvjPDCCHyYCY0Qbo5bre0N02L+lKJ6Wt1uyNlruY/mUfUEZmOS2cQpqEQdYp7LQ302nG67uqw8+diAG2FVCSUbGAV
-Wu3HdQirvVgGtyoDK8LqTlyPsLoFy4BZ4XUrrNqFaxBW27EMEq+qwIqoGqdvb8Yy+HjhBKdAoh5Vw40IqwuwDEW8KgIrfupVdOxMLMMwXveA1Td1El6IsDoG
-yyDzmgasdqkKrkVYLcIyDOf1ClhdUs8C8ehzkMHPaxGw0qOeBqLGSZDhIl51gFUX9WX69iDIMIJXFGCVQ+2nyL0gw0heLYBVBXUnHbsFZCjmlQBYxle7oAlh
-dT3IUMKTPbDcriYosg4yBHg+B5a31WVwN8KqBjKU8lwNLCWr19KxV4IMCs/CwLKtOhWIVuNAhjKeYIElUrWccvaDDCpPnsCSpHK+HmHlCxmCPC0CS3/KhzUI
-K+/IUM4THrDEphxvQlh5QQ5bdCtFoDNBN5MVgUBbPNkcgYBtGkYE0rG4aUTtlIlgfQQCLSnLjkC6I263xEy9AyEUgZCxrs1ojUCnaeixRNyOQNg0WlN6LALh
-FkNvtVsi0Gmsa0tZBn2UsuwbVkYgbRl2g2HrMSTrth6Bzg5nd0cg3aInY6mVK+vBSEZbErq5mkzTabU3OZxCUb211YpAOKono5mZLVs37QgELDvVFoH0ypTZ
-bNg3dCA5aZgRWAzA9y1ktmUqRP/m+7co3/7N/OUoNXGxHjD1hMXhpDxWpkysPII3GiGrvdW2NJ/kQ8gHiKQ/hLThEmhBDJnVglI3VyKAUgQF2DQaVoDADplO
-JhgmLg7pgznLzTKaeIVvDBsXuFufcXci5jEJJQgWSwClblVAQB4W4sXkHDIxEvpk7XQpkXcNHHAYiTCMzE+BIyXA4/SNhtUuE1FG8vmvrUVIi0igLcIAECQt
-ibKgGiHtGgm0xRgUDEFyzlIamhDSFkmgrcAQWplqT8YAEAZAIMVjnHJST6YsI5pCcjJmkbYB/AUcIZxaJQ9Cko3KhMyHzG28SEQHcYmEJapxlyiwykolCy0Q
-B8rya1iB6Vk2XO8Qt9B3ixIXLuzgfQsijc4eonMzKlMaEdIuk0C7wg2YmSSI/kkCbS7OyuqgpBe9lZr9YL/ZS7aVggZEDud+USEGWd1SfuqkAPBNJgR5TY4g
-J35cJ4G2VAhyrcYN8kBSTxhc5dRaw+ww4zYCg7EPmKlWAwLpx7e/N/2eh8PvExcD+ReEc/MSk3QQi8lBkT3vI1ZoWXzki/gsGfIw4Fgsqw811vhAttAii1qX
-RZ64yUeDZf8hi0H7DFZaxWgfj5A2UQJtBgaFhc7UOncLyGt1m6kTNg19COmBz0UzmDeGrNx+J5k4lBNVQ2WQ6cHYGosUxrsUREHyEeBIHos7G5eruHtWgYN5
-reROB1qoW+NW3rq1zDBOanB0z92X0zQz7t9ly3Mkb/5lhuXqRj2vIMfyKELmwJArkL2qwKE8RjIblyuSxc0U1dugzCchgLLCJDxHsnNeyhUNYr+RalplRO3C
-NDiax4hwhuWKCI9phSMNiIdCRYidFnVbZwU6V1xOxBBq0+PuoYHQEY8KvgKwFkLfihMv7UOYyKmjHjqMzNG40HmMm3kMdDZusJRNhCWbTTiN8du7wU9jHH1g
-5BeSl10DsFsA3gQJpf8/3CrPS//MGqHTjROsWHsUSW47Tq8xLghUX4HZB7ZNslf6udoncfeY7UlQ0ns39S38dOqx32Wa8SHT89xOZe5TeIYVVK12GyreT9W6
-SguHyVBHPGa3wHCEYfgg9xBsKo+BycbxwBQ41ubgWONyzK5OQzoS8tm8pmh6H5WrMa0VG9NLMiRXudEZao0n4jZXj7TGC5K2gQJk1kKVlc/qqUV1RvEWVSBb
-M7igWRIGEinTKLTqfCpvLaxzq5er4FW7m0W8z8g7fQbHW6nLDPtemh+O5bH5ydxn5mp+vGnAgTw38c6476mJz4B53VeWnWrLdR3nTQOO4uVMTwflumfy7D1H
-8nTRxC6wk4aZq90RW+DV8WSsUDG7AM5LmyMOZo4Uup2syXU7We3e5gxIz2Ibn2tJfQUYic1Uvg9xy8NOI7IYoNC1U20u9uNd9ll8nc8RLBnKHS3rL6Cf+eaw
-XA9RBgWpLgnRi3vCtJIz3Unk+z8JtB6h19lF6O+QQHuUUMUO1d2NCGk9EmgHMCiSFAQJIWU/OS78QgLtMAbwBcGHkHKwHiFtnwTa8xiUIhyEIoSUI+ThAQm0
-l7K2V/ZRS4/FTMOyDAQDO+1wc8qy4m3MspPufSMGRQhDEYLONjMVNSzrguKR0WiJHSCuF5SoIURvWIlEQS7RRqLGOgm0TYJEXUS3/5FA2yxIdAdZ4lsl0O4R
-JOomum12xGQS7SaQD0mgPYHzhmnIsnV7KNoELKN15QUJI+N5gxEgHuXwvNk0DBI3jutI8wEI3/ahvnM+MfjHfwpnvFDmAz+n7stDvS5DFJFl89GP4ezfDoD9
-e4Gi1CKsFMkhOtT5dsdQgMGEHZwc6Tz3hNPoY09XKgxIyoOUr6sYlECurmIhQtpICcjquIrSVRkKEdZb/D0AAP//HiToww==
+eNq8Wn1wFFW2v6d7QpNAMul0EvKBDF+KRPlIMA/Ie9YMUR/CI0oHXiGv4Pk6M00ykMyE7g4J1IsxCkpckVIXFtaPDa6oyS6rsKvCLiKogKJYRtQtrM0qW4Li
+FrulJa6wtc7Wvd33zp1kJpNWa/9KZvrc3/2d3z33nHNvz8zdWQFPefbfFCSon2WMiFnqlsh/jPqyB8FIJChdWYZyIXOZMjVrNhJi21fem5e537sVyTli3BCB
+UpmzT2nJkhCatTbreIYyIUdCKDZbWhfuWbT7JJILASEPflqeMxGQJ/bQ5NbH3tyw9a/2kwzAj1pyygCBMjXHjyB2VXv3+LZGZSs3dD1+7ok9O/bTh/tPPX2Z
+H3oypwIPXYuHfpt/ZtKWdx+8i3sse/Pw46ME+cO88/t3fr7g70gtBIFa9HlLsEWm91kEsflWb6indE0fN/f7GMETO/6jR8btKFFe4ecuziVDT3ox+F7phPFq
+7L6TvMHK3CpsIOf6EbwcuLTxzaVV3WohsOdnc6vx8+W5rQhi/Zuv7pjw0wm/QLzFbpnw78/F7PoPXPOWuf/FfRy7HrkEs9vxRPTAqOAHB/jJL8hEmV0yZhe7
+86Wvlu1TLzvg9oLkEXZnicH/9Yb+tH/fmbsdBAEb7M0j/k3Nw/RW3PPvu42Lozp5hIt5E7FBTx5GaDn3wcyRwc4HeA5zFbKwF4jBg62Tntr9v5u/4RHaFUKy
+XMEGuRk3t/b1XH6Y869TIUFToEV2FxySLnBPNikkJv67e4r0UO+Nn/CzvqEQWu0E9O23/tz12s9u6+Znzc4ntI4Qg76ZD577/W2z3uURVNsgIx8bPNWcM3HD
++6c28gbb8gnvBcQgfGLKkoOnN9/DG5zOJxy2EIPjU36+OuvIxbt5gysKyBR9xKBn2xOhp+UPLyZsioKF2KC4gISubDTcb0jdvDQFtViAtsrtd7xTVbCRe9JV
+QKS5a/SMlpzetg940P4CwruTgPbccezwp7OPdfJrrhca2OB0AV7z/1reOW1HZUVCTO8t3IAN9EKMcLKuWb1mu7w1IWYrxxDP9hRiiAkPVHw+aUNZV4LF82MI
+i2ljsEXFa3sOn/76kU/4BZpbRCJvDzF4tcZ84UnlV4cSIA4UEX3Li7DFVbcU/TL7Ll9C6P3DNthbhHl+uvf2S5mHzjzOzzGvmNC8SAz+85uvOyun37CJR9hk
+G8wtxgbScuXJwqXVf+ER3igmbrQTg+Uf7TxxauXeBLWzS8juPUIM6orEyIquMd/yCGoJ8TOjBBvc0rFi/pyyUwlRsrOEBEENMbjyqxHvzfr82HNUCLJgK0tr
+scXOEpwh2qIrN4679vYXuWDQS0mGOHepIxbcec9mHrynlEi0spQspaf//bPbW14elN9Pl/Yqu0olhJTHSucrR/F/sZbV97b3XjdvP5ILWJ4szcLzlE7dHPvy
+3Bdn7CdOnhxLZDhJ5qk/P8X8yazCd5CaAxCfiDij9I3dp8hj8X/ZY7E/TXPErX+c99lz2FjgjPGMyoJxvcoRbDzrpbHLAEHs8jOz315ff/j1gdDEepOvV5k7
+jsTnOB+2fuCpBe3b/u3y7xBkIkHp921Q1vrGKO0+XOw++yJz3XWvTP01kr1i3BCBAuN/q7zhw3hHffOVC/i/2JHeq5vWPnrzfUgew1y+fjyR9gsfdvlgedfS
+4mPHD/EGm8aT4KocTxJIxNKNiNYozAhGI5YRbaR//dODWnOkWc0H4ArwhGputa6oiksqF1fHJZMLquKKyHJVxw0O5lJDC+pGxzItbIUj9f4llma1mP4avalO
+N9SRIMQ+vmb9pNyOnkNIzRVg3liIPX9jzlXwwswzSC0SYN4cgNEIyVDd4bBECH9RDnUQqw9bDS1104OeaNOMdZrVGjXWsL/US+KcRMbFHITpyEccZUqIA5Ww
+hai6wW9/XAygrhAzuE4DaGOh9AlVSFCOChLEmwmgvYNyQKhGgrJHkECg/UK8MVB2CWVIULYJEoisGQBa+5Uu8rRdkMDD6j3YdR11K2uFWiQoYUGCDFbMgdZs
+ZSUZqwoSjGDlGmhZVm4SFiJBuV6QQGKlGGjJVcqFCiQoVwoSjGRlFmg5VYqJR9mCBJmshAKtmAoQNS6CBFmsWAItisp5wE/7QYJRrBACLXhKH2DkoyDBaFbk
+gBYz5QAZuwckyGYFDGihUnZBHRKUnSBBDqtRQEuSsoUgd4IEXlaGgJYbpQXuQ4KyFiTIZSUGaCVRdDJ2OUggs+IBtEgoNYC1mgcS5LG6ADT/K5WE81SQQGE5
+H2huV64gyDJIkM/yOdC8rWRAGRLkSxIUsFQNNCXLF+qQIJ+VoJDlYKApVz5dgQT5pOQ3yU4LQEcT2WtmALzN4Uh9ALyWoesBiIXChh60ogaC9QHwNkRNKwCx
+1rDVEDK0VoRQAHx6W7PeGIAOQ9dCTWErAH5Db4xqoQD4G3St0WoIQIfe1hw1dfJV1LRuXRWAmKlbNbqlhZCkWVoAOlrtzR+AWIMWCUVXraoGPRJsaNKMNXia
+DrOlzubkC2qNjWYA/EEtEnRmNi3NsALgNa1ocwBiq6JGvW7d2oqkiG4EwGfh/BKAxQBse4Oze6M+8plt84xU29z5ZCs2ebHmNbQmk8GJKawMCVu5BK/VfWZL
+o2WqHtGDkAcQkrOrEFJHiqDmC+CsGuTGMysCyEWQhk2tbnox7LDpOEExebFPG8pZZuZo4ha+1q8PcrfacXeywGITchAsFgFy4zUEAf4yHS8q57CJ4S2A104T
+m1KugQ0Oo5EAo1NTYEhN4HL6Wt1skbAoo9n8N1UgpAZEUBcJAJCPGy55QQlC6o0iqIsFkAXIx6dIuaYOIXWRCOptAvhWRVsiIQAkACAQwyFGOaJFoqYejCIp
+EjJxxwGZaRzBnBpFF0LiDUuFTIXMbNxIRAYxibglKosvkXe1GY2kWyAGlODXiDTT06y43iZuou8XJXE4v433HYjU2nuIzE2pTK1FSL1aBPW6eMCU4yC6VgR1
+jpCQ3UGOLXovWvnIXmM33lYyGhA5jHtWOgYJTVVq6rgQsE3GBXlZkiDHftwsgrqUC3K1LB7k3ojWpDOVo+t0o9UIWwh0yt5rRBt18Mae3v7RjPsf93+MXfSm
+XhDGzU1MkkE0JodEdr2PaMGl8ZEq4hNkSMGAYdGsPtxYYwPpQvMsKuIsUsRNKho0+w9bDNJv0NLKR/tEhNTJIqgzBZBp6Eyrim8BaZ1mUXX8hq4NIz2wuUgG
+c8eQltvvJRODsqNquAycXoyuMU9hYpwCL0gqAgzJZXGn45IVd9cqMDC3ldzuRNN1a8zKXbfmDGOkhkZ33X3ZzTPl/n22PENy558zLFk36noFGZZLEZyDQ7JA
+dqsCg3IZyXRcskjmN1NQa4Y8j4gA8tKTcB3J9rkpWTTw/Ua0brUetNLTYGguI8IeliwiXKYVhjQgHtIVIXpq1CyNFuhkcTlZAF+zFo4fGjAd/qjgSQNrIvSd
+OLHSPoyJ7DrqosNwjsjpzmPMzGWg03FDpWwsLN5s3GmM3fUNfRpj6AMjP5289DqA3gawJogr/f8Tr/Ks9JeXcZ1uGGOFWoJIjLfj5DpjUKB60sw+sG2S3NJP
+1j7xu8doiYAc27exZ+H5aSf+4DTjw6bnup1y7lVYhuVULYk3VKyfqogrzR0mfa3hkNUAI5EAI4e4h6BTuQxMOo4FJsexIgnHsjjHxOo0rCMhm81tiib3Uska
+0wq+MR3vkFwdj05fY7gpbDH1cGu8IGLpyItnTVdZ2ayuWlR7FGtRObJlQwuaIKG3KWro6VadTeWuhbVv95IVvJL4ZuHvM1JO7+C4K3XOsB+k+WFYLpsf514z
+WfPjTgMG5LqJt8f9QE28A+Z2X5lWtDnZdZw7DRiKmzM9GZTsnsm19wzJ1UUTvciO6EaydodvgdeEI6F0xWwQnJs2hx9MHUl3O1mW7HayJH6bMyA98218siX1
+pGFkubpC1II6SwsprwcdI1fJ1R6V7PzP9+rEygA5/uZ0QKkXU6Am5tFU7yWX+gj+YgDVQ15L0jfkQF+Iy3IZEuQMyRvR26ykb0eWGl6MkdZx+/3tdIzDttgA
+LwaZ8KE3HFwWct/htncQDh8oqQRc5rc7VqxgmvvJimRhPjEe5gmBbb+/olVTam1YP4i2I/8yzUcYpKW6xEfe8GCmRYzpTrzPfiyC2s01xY9h+jtEUJ/EVAWb
+6q5ahNRuEdSDAsiimA8iQvIBHKu/EUE9LAB48sGDkPxSNULqfhHU1wSQM4R8yEBIPoK/PCiC+npCHk48k2uhkKGbpo5g4JHMXx81zXAztewgRUIPQQYSIANB
+R7MRDeqmOajLcDRaYnmx62klqvGRq3gsUT6TqB2r0SaCupGTqBPr9v8iqJs5iTbhJb5TBPV+TqIurNtmW0wq0S4M+agI6jNCynzmMy3NGo42XlNvXDWosjie
+1+he7FESz+sNXcdxY7uOVA8A9/sRqO6Yjw3+9T+toLyQ8yMSRt2TgnqVQxTFsxj9aQvQn7DIcgXJYj4y1E5jFAUojN/GSZJwkk84nXzt6u6NAokpkFK1n0MS
+SNZ+LkRIHS0CXp24omRVhkOEVqV/BgAA///8Iu1h
 `

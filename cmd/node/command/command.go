@@ -56,7 +56,7 @@ func newRoot() *cobra.Command {
 	root.SetFlagErrorFunc(explainFlag)
 	root.CompletionOptions.SetDefaultShellCompDirective(noFiles)
 	root.AddCommand(newRunCommand(), newReloadCommand(), newIDCommand(), newTreeCommand(),
-		newCallsCommand(), newCancelCommand(), newRestartCommand(), newStopCommand(),
+		newCallsCommand(), newTraceCommand(), newCancelCommand(), newRestartCommand(), newStopCommand(),
 		newMembersCommand(), newPingCommand(), newHealthCommand(), newExpelCommand(), newReadmitCommand(),
 		newNamesCommand(), newPublishCommand(), newWithdrawCommand(), newLookupCommand(), newDescribeCommand(), newCallCommand(), newWatchCommand(),
 		newSavedCommand(), newDemoCommand(), newPlayCommand(), newSoakCommand(), newSoakVatCommand(),

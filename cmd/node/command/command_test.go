@@ -107,6 +107,8 @@ func TestWrongCommandLines(t *testing.T) {
 		{"help for too much", []string{"help", "run", "fast"}, `unexpected argument "fast": want: vatnode help run`},
 		{"unknown shell", []string{"completion", "tcsh"}, `unknown command "tcsh"`},
 		{"no time", []string{"tree", "--data", "x", "--timeout", "0"}, "--timeout 0s: want more than zero"},
+		{"trace of no node", []string{"trace"}, "DATA is missing"},
+		{"trace backwards", []string{"trace", "x", "--for", "-1s"}, "--for -1s: want more than zero"},
 		{"no port", []string{"call", "tcp:localhost", "greet"}, "tcp:127.0.0.1:4711"},
 		{"URL with a path", []string{"call", "tcp://127.0.0.1:4711/shop", "greet"}, "want only a host and a port"},
 		{"URL with a user", []string{"call", "tcp://ann@127.0.0.1:4711", "greet"}, "want only a host and a port"},
