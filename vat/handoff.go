@@ -5,6 +5,8 @@ import (
 
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -64,9 +66,14 @@ func (h *handoffReport) end(result session.HandoffResult, err error) {
 func (h *handoffReport) Do() { h.report(h.event) }
 
 // reportDelivery implements session.Config.Delivered.
-func (v *Vat) reportDelivery(at rpc.Introduction, recipient rpc.VatID) {
-	if report := parts.Of(v).OnDelivery.Load(); report != nil {
-		(*report)(parts.Delivery{Introducer: string(at.Introducer), Recipient: string(recipient), Nonce: at.Nonce})
+func (v *Vat) reportDelivery(at rpc.Introduction, recipient rpc.VatID, capability graph.Destination, isForwarded bool) {
+	report := parts.Of(v).OnDelivery.Load()
+	if report == nil {
+		return
+	}
+	d := parts.Delivery{Introducer: string(at.Introducer), Recipient: string(recipient), Nonce: at.Nonce, IsForwarded: isForwarded}
+	if d.Object = engine.ObjectAt(capability); !isForwarded || d.Object != (parts.ObjectID{}) { // Other results are passed on in turn.
+		(*report)(d)
 	}
 }
 

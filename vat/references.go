@@ -85,14 +85,14 @@ func (v *Vat) eachReference(f func(parts.Reference) (goesOn bool)) {
 	})
 }
 
-// actorName implements parts.Parts.ActorName.
-func (v *Vat) actorName(c capnp.Client) string {
+// identify implements parts.Parts.Identify.
+func (v *Vat) identify(c capnp.Client) (_ parts.ObjectID, actor string) {
 	r := engine.FromClient(v.local.Engine, c)
 	defer r.Release()
 	if h := r.HostOf(); h != nil && v.hostAt(h.Name()) == h { // HostOf also finds the actors of other vats in this process.
-		return h.Name()
+		actor = h.Name()
 	}
-	return ""
+	return r.ObjectID(), actor
 }
 
 // RelayHolders returns the peers whose references go through each relay of v.

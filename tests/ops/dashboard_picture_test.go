@@ -1,18 +1,20 @@
 package ops
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
+	"runtime"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/chromedp/chromedp"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/examples/api/party"
 	"github.com/vatwork/vatwork/internal/testutil/browser"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
@@ -20,36 +22,69 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// TestDashboardPicture shows two handoffs between real nodes on the recipient's dashboard, with the messages of all three. The first
-// needs an embargo, and the second doesn't. This command, in the root of the repository, makes the manual's docs/images/dashboard.png:
+var dashboardAddress = regexp.MustCompile(`http://127[\d.:]+`)
+
+// TestDashboardPicture runs the three nodes of examples/pipeline, and shows their chain on Carol's dashboard. This command, in the root
+// of the repository, makes the manual's docs/images/dashboard.png:
 //
 //	go test ./tests/ops -run TestDashboardPicture -shots "$PWD/docs/images"
 func TestDashboardPicture(t *testing.T) {
 	longtests.Slow(t)
 	longtests.Extra(t)
-	w := browser.Open(t)
-	nodes, log := nodetest.New(t), new(fixture.Log)
+	if runtime.GOOS == "windows" {
+		t.Skip("the nodes would join the user's own cluster")
+	}
+	folder := fixture.ShortDir(t)
+	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", folder, "github.com/vatwork/vatwork/examples/pipeline").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	w, log := browser.Open(t), new(fixture.Log)
 	defer w.Close()
-	withSchema := func(c *vatwork.Config) { c.Schemas = append(c.Schemas, party.RegisterSchema) }
-	carol, bob := nodes.Start("carol", withSchema), nodes.Start("bob", withSchema)
-	alice := nodes.Start("alice", withSchema, func(c *vatwork.Config) {
-		c.HTTP, c.Logger = "127.0.0.1:0", slog.New(slog.NewTextHandler(log, nil))
-	})
+	for _, args := range []string{"carol --http 127.0.0.1:0", "bob", "alice"} {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(folder, "pipeline"), strings.Fields(args)...)
+		cmd.Dir, cmd.Stderr, cmd.Env = folder, log, append(os.Environ(), "HOME="+folder, "XDG_CONFIG_HOME="+folder)
+		check(t, cmd.Start())
+		t.Cleanup(func() { _ = cmd.Wait() }) // The test's context has killed it.
+	}
+	fixture.Until(t, func() bool { return dashboardAddress.MatchString(log.String()) })
+	w.Do(chromedp.EmulateViewport(1200, 600), chromedp.Navigate(dashboardAddress.FindString(log.String())+"/handoffs"))
+	// Alice repeats the chain. The picture has only the latest one.
+	w.WaitUntil(`(s => (s.replaceSync(".handoff ~ .handoff { display: none }"), document.adoptedStyleSheets = [s], true))(new CSSStyleSheet)`)
+	w.WaitUntil(`/bob hands carol's object to alice done.*published as bla.*alice calls foo.*alice calls bar, pipelined on foo.*` +
+		`alice calls creek, pipelined on bar.*bob forwards the call of creek to carol.*carol answers creek directly/s.test(document.body.innerText) && ` +
+		`document.body.innerText.includes("carol hands the object over") && !/in transit|may be missing|exception/.test(document.body.innerText)`)
+	wantArrowsOnLanes(w, "alice bob carol")
+	w.Picture("dashboard")
+}
 
-	ctx, hasCalled := t.Context(), make(chan struct{})
-	check(t, vatwork.Publish(ctx, carol, "creek", party.CapBarFunc(func(_ context.Context, text string) (string, error) { return text, nil })))
-	check(t, vatwork.Publish(ctx, bob, "broker", party.CapBlaFunc(func(ctx context.Context, name string) (party.CapBar, error) {
-		<-hasCalled
-		x, err := vatwork.Lookup[party.CapBar](ctx, bob, name)
-		return vat.Give(ctx, x), err
-	})))
-	check(t, vatwork.Ready(ctx, vatwork.Find[party.CapBar](bob, "creek")))
-	broker := vatwork.Find[party.CapBla](alice, "broker")
-	check(t, vatwork.Ready(ctx, broker))
+// wantArrowsOnLanes waits until the first diagram has some lanes, and each arrow leads from the lane of the vat that its sentence
+// begins with to another lane.
+func wantArrowsOnLanes(w *browser.Window, lanes string) {
+	w.Helper()
+	w.WaitUntil(fmt.Sprintf(`(diagram => {
+		const names = [...diagram.querySelectorAll(".vats b")], box = e => e.getBoundingClientRect()
+		const laneAt = x => names.find(b => Math.abs((box(b).left + box(b).right) / 2 - x) < 2)?.innerText
+		return names.map(b => b.innerText).join(" ") == %q && [...diagram.querySelectorAll("li:has(.arrow)")].every(step => {
+			const arrow = step.querySelector(".arrow"), ends = [laneAt(box(arrow).left), laneAt(box(arrow).right)]
+			const [from, to] = arrow.classList.contains("right") ? ends : ends.reverse()
+			return to && to != from && step.querySelector(".words").innerText.startsWith(from + " ")
+		})
+	})(document.querySelector(".sequence"))`, lanes))
+}
 
-	asked := []<-chan struct{}{askedForHandoffs(bob), askedForHandoffs(carol)}
-	address := regexp.MustCompile(`http://127[\d.:]+`).FindString(log.String())
-	w.Do(chromedp.EmulateViewport(1200, 600), chromedp.Navigate(address+"/handoffs"))
+// TestFourNodesInBrowser shows a chain whose calls are forwarded twice, on wide and narrow screens.
+func TestFourNodesInBrowser(t *testing.T) {
+	longtests.Slow(t)
+	longtests.Extra(t)
+	w := browser.Open(t)
+	s, log := chainScene{Cluster: nodetest.New(t), t: t}, new(fixture.Log)
+	defer w.Close()
+	s.alice = s.Start("alice", func(c *vatwork.Config) { c.HTTP, c.Logger = "127.0.0.1:0", slog.New(slog.NewTextHandler(log, nil)) })
+	var asked []<-chan struct{}
+	for _, n := range []*vatwork.Node{s.host("carol"), s.broker("dave", "tail", "carol"), s.broker("bob", "tail", "dave")} {
+		asked = append(asked, askedForHandoffs(n))
+	}
+	w.Do(chromedp.Navigate(dashboardAddress.FindString(log.String()) + "/handoffs"))
 	w.WaitFor("None yet")
 	for _, isAsked := range asked {
 		select {
@@ -58,25 +93,14 @@ func TestDashboardPicture(t *testing.T) {
 			t.Fatal("the dashboard doesn't ask the other nodes for their handoffs")
 		}
 	}
-
-	first := broker.Bar(ctx, "creek")
-	wait := vat.Start(ctx, func(ctx context.Context) error { _, err := first.Creek(ctx, "pipelined"); return err })
-	close(hasCalled)
-	check(t, errors.Join(wait(), first.Resolve(ctx)))
-	second := broker.Bar(ctx, "creek")
-	check(t, second.Resolve(ctx))
-
-	w.WaitFor("2 done, 0 indirect", "0 broken")
-	for text, count := range map[string]int{
-		"bob hands carol's object to alice": 2, "alice calls bar": 2, "bob tells carol to provide the object": 2,
-		"bob passes the disembargo on": 1, "carol hands the object over": 2,
-	} {
-		w.WaitUntil(fmt.Sprintf("document.body.innerText.split(%q).length == %d", text, count+1))
+	s.run(s.alice, 2, false)
+	w.WaitFor("alice calls look, pipelined on later", "bob forwards the call of look to dave", "dave forwards the call of look to carol", "answers look")
+	w.WaitUntil(`document.querySelectorAll(".handoff").length == 1 && !/may be missing|exception/.test(document.body.innerText)`)
+	w.Shoot("four")
+	for _, width := range []int64{1200, 390} {
+		w.Do(chromedp.EmulateViewport(width, 700))
+		wantArrowsOnLanes(w, "alice bob dave carol")
 	}
-	w.WaitUntil(`!/in transit|may be missing/.test(document.body.innerText)`)
-	w.Picture("dashboard")
-	first.Release()
-	second.Release()
 }
 
 // askedForHandoffs returns a channel that is closed when a dashboard has asked a node about its handoffs. The node records their

@@ -73,6 +73,24 @@ var tag = regexp.MustCompile(`(?s)<svg.*?</svg>|<[^>]*>`)
 // openView keeps a view of a simulated node's dashboard open. It returns a function that fails the test unless the view
 // matches some patterns.
 func openView(t *testing.T, node *vatwork.Node, portAndPath string) (want func(patterns ...string)) {
+	page := openPage(t, node, portAndPath)
+	return func(patterns ...string) {
+		t.Helper()
+		text := textOf(page())
+		for _, pattern := range patterns {
+			if !regexp.MustCompile(pattern).MatchString(text) {
+				t.Errorf("the view doesn't match %q:\n%s", pattern, text)
+			}
+		}
+	}
+}
+
+func textOf(page string) string {
+	return html.UnescapeString(strings.Join(strings.Fields(tag.ReplaceAllString(page, " ")), " "))
+}
+
+// openPage is like openView, but its function returns the view's HTML.
+func openPage(t *testing.T, node *vatwork.Node, portAndPath string) (page func() string) {
 	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		return machine.Dial(ctx, node.Logger(), network, address)
 	}}}
@@ -89,19 +107,12 @@ func openView(t *testing.T, node *vatwork.Node, portAndPath string) (want func(p
 			if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok {
 				event += data + " "
 			} else if event != "" {
-				shown.Store(new(html.UnescapeString(strings.Join(strings.Fields(tag.ReplaceAllString(event, " ")), " "))))
+				shown.Store(new(event))
 				event = ""
 			}
 		}
 	}()
-	return func(patterns ...string) {
-		t.Helper()
-		for _, pattern := range patterns {
-			if !regexp.MustCompile(pattern).MatchString(*shown.Load()) {
-				t.Errorf("the view doesn't match %q:\n%s", pattern, *shown.Load())
-			}
-		}
-	}
+	return func() string { return *shown.Load() }
 }
 
 // A node that serves no objects shows those of the others, through failures and their repair.

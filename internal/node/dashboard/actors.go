@@ -54,7 +54,7 @@ const (
 )
 
 func (p *Page) actorsView(r *http.Request) any {
-	d := &actorsData{At: strings.TrimSpace(r.FormValue("at")), CanAct: p.canAct(), Published: p.latest().published()}
+	d := &actorsData{At: strings.TrimSpace(r.FormValue("at")), CanAct: p.canAct(), Published: p.latest().published().actors}
 	calls, unread := p.vat.RunningCalls(func(m capnp.Method) bool { return !p.cfg.IsOwn(m) }, maxCalls)
 	d.Calls, d.MoreCalls = groupCalls(calls)
 	d.MoreCalls += unread

@@ -22,11 +22,11 @@
 // Start with New in page.go: it lists the views. Each has a function for its data, in cluster.go, vat.go, actors.go, objects.go,
 // references.go or handoffs_view.go, and a template. In live.go, serve sends them to browsers. Views read the latest sample, which sampler.go
 // takes each second. It includes what others.go has asked other members. Their questions reach insight.go. Package handoffs rebuilds handoffs
-// from messages.
+// and their chains of calls from messages, and handoffs_words.go explains each message.
 //
 // # Cost
 //
-// While nobody has the page open, it only records handoffs and panics, which are rare: see vat.Observer. While somebody does, it measures
+// While nobody has the page open, it only records handoffs and panics, and pauses if there are many handoffs: see recorder.go. While somebody does, it measures
 // each call, and renders the page again every second. The view of durable objects measures no calls. It shows what the nodes keep in memory
 // for their metrics, and reads the database only for failing reminders, as a scrape does, and for the keys of the reminders that it lists.
 // It searches each shard's reminders of the next hour once for failed ones, and then reads only while some are overdue.
@@ -37,7 +37,7 @@
 // insightapi. In a cluster with more than 32 others, it asks only 32, because it has to connect to each of them. The page says how many are left out, and
 // searching for a member includes it. A member that was asked measures its sessions for 10 seconds. If it was asked about handoffs and has
 // fewer than 10,000 calls a second, it also taps all messages. Before it is asked, a node that serves no page records only the outcomes of
-// the handoffs that it receives or hosts. An answer has at most 256 entries in each list, and 20 handoffs.
+// the handoffs that it receives or hosts. An answer has at most 256 entries in each list, and 20 chains.
 //
 // # Safety
 //

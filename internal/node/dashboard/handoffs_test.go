@@ -26,16 +26,6 @@ var exchange = []trace.Line{
 	{Msg: "return", From: "plain:carol", To: "plain:alice", ID: id(1)},
 }
 
-// wordsOf returns what the page says about a step.
-func wordsOf(t *testing.T, s handoffs.Step) string {
-	t.Helper()
-	var b strings.Builder
-	if err := parse("handoffs").ExecuteTemplate(&b, "words", s); err != nil {
-		t.Fatal(err)
-	}
-	return b.String()
-}
-
 // plainNames names the vats of plain mode. The exchange needs no other names.
 type plainNames struct{ handoffs.Names }
 
@@ -51,8 +41,8 @@ func TestHandoffSteps(t *testing.T) {
 	if len(all) != 1 {
 		t.Fatalf("All() has %d handoffs, want 1", len(all))
 	}
-	h := all[0]
-	if h.Recipient != "alice" || h.Introducer != "bob" || h.Host != "carol" || h.Outcome != handoffs.Done || h.Took != 6*time.Millisecond || !slices.Equal(h.Silent, []string{"bob", "carol"}) {
+	d, h := all[0], all[0].Handoffs[0]
+	if h.Recipient != "alice" || h.Introducer != "bob" || h.Host != "carol" || h.Outcome != handoffs.Done || h.Took != 6*time.Millisecond || !slices.Equal(d.Silent, []string{"bob", "carol"}) {
 		t.Errorf("the handoff is %+v", h)
 	}
 	want := []string{
@@ -66,8 +56,8 @@ func TestHandoffSteps(t *testing.T) {
 		"carol answers bar",
 	}
 	var got []string
-	for _, s := range h.Steps {
-		got = append(got, wordsOf(t, s))
+	for _, s := range d.Steps {
+		got = append(got, stepWords(s))
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("steps = %q, want %q", got, want)

@@ -1,19 +1,19 @@
 package dashboard
 
 import (
+	"fmt"
 	"net/http"
-	"strings"
+	"slices"
 
 	"github.com/vatwork/vatwork/internal/node/dashboard/handoffs"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/trace"
 )
 
 // handoffsData is the data of the handoffs page.
 type handoffsData struct {
-	All      []*handoffs.Handoff
-	Troubled []*handoffs.Handoff // handoffs that were slow or failed
+	All      []*handoffs.Diagram
+	Troubled []*handoffs.Diagram // with a handoff that was slow or failed
 	Between  []string            // the three vats whose handoffs are shown; none for all
 	Counts   vat.Handoffs
 	Proxied  []proxiedRow
@@ -49,7 +49,7 @@ func (p *Page) proxiedRows() (rows []proxiedRow) {
 	return rows
 }
 
-// maxHandoffs is how many handoffs each list shows.
+// maxHandoffs is how many diagrams each list shows.
 const maxHandoffs = 50
 
 func (p *Page) handoffsView(r *http.Request) any {
@@ -61,36 +61,26 @@ func (p *Page) handoffsView(r *http.Request) any {
 			p.viewers.search(name)
 		}
 	}
-	for _, h := range p.latest().handoffs() {
-		vats := handoffs.Vats{Introducer: withoutOwnName(h.Introducer), Recipient: withoutOwnName(h.Recipient), Host: withoutOwnName(h.Host)}
+	isBetween := func(h *handoffs.Handoff) bool {
+		return between == handoffs.Vats{Introducer: withoutOwnName(h.Introducer), Recipient: withoutOwnName(h.Recipient), Host: withoutOwnName(h.Host)}
+	}
+	for _, x := range p.latest().handoffs() {
 		switch {
-		case d.Between != nil && vats != between:
-		case h.Err != "" || h.Took >= handoffs.Slow:
-			d.Troubled = append(d.Troubled, h)
+		case d.Between != nil && !slices.ContainsFunc(x.Handoffs, isBetween):
+		case slices.ContainsFunc(x.Handoffs, (*handoffs.Handoff).IsTroubled):
+			d.Troubled = append(d.Troubled, x)
 		default:
-			d.All = append(d.All, h)
+			d.All = append(d.All, x)
 		}
 	}
 	d.Troubled, d.All = handoffs.Latest(d.Troubled, maxHandoffs), handoffs.Latest(d.All, maxHandoffs)
 	return d
 }
 
-// arrow returns the CSS classes of a step's arrow: which two of the recipient, the introducer and the host it connects, and its
-// direction.
+// arrow returns the CSS classes of a step's arrow: its direction, the lane at its left end, and how many lanes it spans.
 func arrow(s handoffs.Step) string {
-	at := map[string]int{s.Of.Host: 3, s.Of.Introducer: 2, s.Of.Recipient: 1}
-	from, to := at[s.From], at[s.To]
-	span := map[int]string{1 + 2: "a", 2 + 3: "b", 1 + 3: "ab"}[from+to]
-	if from < to {
-		return "right " + span
+	if s.FromLane < s.ToLane {
+		return fmt.Sprintf("right lane%d span%d", s.FromLane, s.ToLane-s.FromLane)
 	}
-	return "left " + span
-}
-
-// calledMethod returns the name of the method of a call.
-func calledMethod(l trace.Line) string {
-	if strings.HasPrefix(l.Interface, "0x") {
-		return "a method"
-	}
-	return l.Method
+	return fmt.Sprintf("left lane%d span%d", s.ToLane, s.FromLane-s.ToLane)
 }

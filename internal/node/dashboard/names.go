@@ -95,6 +95,14 @@ func (p pageNames) Reported(id, name string) {
 	}
 }
 
+// Published returns the names of this vat's published objects.
+func (p pageNames) Published() map[parts.ObjectID][]string {
+	if latest := p.sample.Load(); latest != nil {
+		return latest.published().objects
+	}
+	return p.published().objects
+}
+
 // methodNames caches the names of methods, because each lookup parses a schema.
 type methodNames struct {
 	mu    sync.Mutex

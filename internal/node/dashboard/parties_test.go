@@ -1,7 +1,9 @@
 package dashboard
 
 import (
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"capnproto.org/go/capnp/v3"
@@ -46,7 +48,7 @@ func TestThreeParties(t *testing.T) {
 		used <- err
 	}()
 	<-bars
-	p.waitForHandoff(t, "alice calls foo", func(s *handoffs.Handoff) bool {
+	p.waitForHandoff(t, "alice calls foo", func(s *handoffs.Diagram) bool {
 		links := map[string]bool{} // Messages on other links can be on their way until the page has asked all members again.
 		for _, x := range s.Steps {
 			if x.IsOnWay {
@@ -59,26 +61,24 @@ func TestThreeParties(t *testing.T) {
 	if err := <-used; err != nil {
 		t.Fatal(err)
 	}
-	for first, want := range map[string][]string{
-		"alice calls foo": {
-			"alice calls foo", "bob returns a promise", "bob tells carol to provide the object to alice",
-			"carol confirms that alice has claimed the object", "carol hands the object over. alice now calls carol directly", "carol answers bar",
-		},
-		"alice calls bar": {
-			"alice calls bar", "bob returns a promise", "bob forwards the call of bar to carol. The result is for alice",
-			"carol keeps the result for alice", "carol hands the object over. alice now calls carol directly", "carol answers creek",
-		},
+	isDone := func(d *handoffs.Diagram) bool { return d.Handoffs[0].Outcome == handoffs.Done && len(d.Steps) == 22 }
+	told := p.waitForHandoff(t, "alice calls foo", isDone)
+	var words []string
+	for _, x := range told.Steps {
+		words = append(words, stepWords(x))
+	}
+	for _, order := range []string{
+		"alice calls foo\n.*bob returns a promise\n.*bob tells carol to provide the object to alice\n.*carol confirms that alice has claimed the object\n" +
+			".*carol hands the object over. alice now calls carol directly\n.*carol answers bar",
+		"alice calls bar, pipelined on foo\n.*bob returns a promise\n.*bob forwards the call of bar to carol. The result is for alice\n" +
+			".*carol keeps the result for alice\n.*carol hands the object over. alice now calls carol directly\n.*carol answers creek",
 	} {
-		told := p.waitForHandoff(t, first, func(s *handoffs.Handoff) bool { return s.Outcome == handoffs.Done && len(s.Steps) == 11 })
-		var got []string
-		for _, x := range told.Steps {
-			if slices.Contains(want, wordsOf(t, x)) {
-				got = append(got, wordsOf(t, x))
-			}
+		if !regexp.MustCompile("(?s)" + order).MatchString(strings.Join(words, "\n")) {
+			t.Errorf("the steps are %q, want them to match %q", words, order)
 		}
-		if !slices.Equal(got, want) || len(told.Silent) > 0 {
-			t.Errorf("the steps are %q, want %q; silent are %q", got, want, told.Silent)
-		}
+	}
+	if all := p.handoffs.All(); len(all) != 1 || len(told.Handoffs) != 1 || len(told.Silent) > 0 {
+		t.Errorf("%d diagrams with %d headings, want one with one; silent are %q", len(all), len(told.Handoffs), told.Silent)
 	}
 }
 
@@ -112,20 +112,20 @@ func TestStoppedAcceptIsNotDone(t *testing.T) {
 	if err := carol.StopActor(t.Context(), accept); err != nil {
 		t.Fatal(err)
 	}
-	all := s.pages["carol"].backlog.CatchUp().All()
-	if len(all) == 0 || slices.ContainsFunc(all, func(h *handoffs.Handoff) bool { return h.Outcome == handoffs.Done }) {
+	all := s.pages["carol"].handoffs.All()
+	if len(all) == 0 || slices.ContainsFunc(all, func(d *handoffs.Diagram) bool { return d.Handoffs[0].Outcome == handoffs.Done }) {
 		t.Errorf("the host has %d handoffs, want at least one, and none that is done", len(all))
 	}
 }
 
-// waitForHandoff waits until is returns true for the handoff whose first step has the given words.
-func (p *Page) waitForHandoff(t *testing.T, first string, is func(*handoffs.Handoff) bool) *handoffs.Handoff {
+// waitForHandoff waits until is returns true for the diagram whose first step has the given words.
+func (p *Page) waitForHandoff(t *testing.T, first string, is func(*handoffs.Diagram) bool) *handoffs.Diagram {
 	t.Helper()
 	for {
 		changed := p.viewers.look(viewer{view: "handoffs"}).next()
 		all := p.handoffs.All()
 		for _, s := range all {
-			if len(s.Steps) > 0 && wordsOf(t, s.Steps[0]) == first && is(s) {
+			if len(s.Steps) > 0 && stepWords(s.Steps[0]) == first && is(s) {
 				return s
 			}
 		}

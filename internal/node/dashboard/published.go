@@ -10,22 +10,34 @@ import (
 // publishedNames maps an actor's name in Vat.Tree to the names under which this node has published it, as one text.
 type publishedNames map[string]string
 
-// published returns the names of this vat's published actors. It must not be called in a turn of the vat.
-func (p *Page) published() publishedNames {
+// publications has the names under which this node has published its own objects.
+type publications struct {
+	actors  publishedNames
+	objects map[parts.ObjectID][]string
+}
+
+// published must not be called in a turn of the vat.
+func (p *Page) published() publications {
+	all := publications{publishedNames{}, map[parts.ObjectID][]string{}}
 	if p.cfg.Held == nil {
-		return nil
+		return all
 	}
 	ctx, cancel := context.WithCancel(p.ctx)
 	cancel() // The registry needn't wait for other members to list this node's names.
-	all := publishedNames{}
 	for _, r := range p.cfg.Names(ctx) {
 		if r.Holder != p.cfg.ID {
 			continue
 		}
-		if c, found := p.cfg.Held(r.Name); found {
-			if actor := parts.Of(p.vat).ActorName(c); actor != "" {
-				all[actor] = format.Cut(joinNames(all[actor], r.Name))
-			}
+		c, found := p.cfg.Held(r.Name)
+		if !found {
+			continue
+		}
+		object, actor := parts.Of(p.vat).Identify(c)
+		if object != (parts.ObjectID{}) {
+			all.objects[object] = append(all.objects[object], r.Name)
+		}
+		if actor != "" {
+			all.actors[actor] = format.Cut(joinNames(all.actors[actor], r.Name))
 		}
 	}
 	return all
@@ -41,6 +53,6 @@ func joinNames(a, b string) string {
 
 // objectLabels returns a function that gives an object's published names and its saved label, or "" if it has neither.
 func (p *Page) objectLabels(latest *sample) func(object string) string {
-	published, saved := latest.published(), p.labels()
+	published, saved := latest.published().actors, p.labels()
 	return func(object string) string { return joinNames(published[object], saved.of(object)) }
 }

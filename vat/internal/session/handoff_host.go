@@ -56,12 +56,18 @@ func (v *Core) IntroducersOf(recipient rpc.VatID) []rpc.VatID {
 
 // Deliver implements provision.Accepter.
 func (a *answer) Deliver(capability graph.Destination) {
-	session, at := a.s, a.introduction // Return may free a.
-	_, isBroken := capability.(*graph.Broken)
-	session.accepts--
+	a.s.accepts--
+	a.reportDelivered(capability) // first: Return may free a
 	a.response.Return(rpc.Sole{}, 0, []graph.Destination{capability})
-	if report := session.vat.cfg.Delivered; report != nil && !isBroken {
-		report(at, session.peer)
+}
+
+// reportDelivered calls Config.Delivered for a capability in the results of an Accept or a third-party answer.
+func (a *answer) reportDelivered(capability graph.Destination) {
+	_, isBroken := capability.(*graph.Broken)
+	isForwarded := a.kind == answersForwarded
+	isRelayed := isForwarded && a.introduction.Introducer == a.s.peer
+	if report := a.s.vat.cfg.Delivered; report != nil && !isBroken && !isRelayed {
+		report(a.introduction, a.s.peer, capability, isForwarded)
 	}
 }
 

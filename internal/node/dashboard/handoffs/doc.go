@@ -1,12 +1,15 @@
-// Package handoffs rebuilds handoffs from the messages of their three vats, for the live page.
+// Package handoffs rebuilds handoffs from the messages of their vats, for the live page.
 //
-// A [Log] gets the messages of its vat by Add. Vats exchange what they recorded by Tell and Hear, and All returns the handoffs, each with its
-// steps in causal order.
+// A [Log] gets the messages of its vat by Add, and sorts them into chains: a call, the calls on its results, and the handoffs that these
+// cause. Vats exchange their chains by Tell and Hear. All joins the chains that share a nonce, and returns a [Diagram] for each.
 //
-//	log.go       the Log, and what vats tell each other
-//	backlog.go   keeps messages undecoded while nobody looks
-//	messages.go  finds the messages of this vat that belong to a handoff
-//	record.go    a record is what one vat knows about a handoff
-//	handoff.go   a Handoff combines the records of its three vats
-//	names.go     adds the names of vats and methods
+//	log.go      the Log, and what vats tell each other
+//	follow.go   finds the chain of each message of this vat
+//	chain.go    a chain, while this vat records it
+//	quota.go    evicts chains
+//	record.go   a record is a copy of a chain, from this vat or another one
+//	diagram.go  a Diagram joins the records of several vats
+//	handoff.go  a Handoff combines what its three vats report
+//	steps.go    puts the messages of a Diagram in causal order
+//	names.go    adds the names of vats, methods and objects
 package handoffs

@@ -1,11 +1,11 @@
 package handoffs
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
-	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 
@@ -41,29 +41,29 @@ func TestOutcome(t *testing.T) {
 				host.Delivered(parts.Delivery{Introducer: bob, Recipient: alice, Nonce: [16]byte{0xab}}, at)
 			}
 			if tc.recipient != "" {
-				host.heard = append(host.heard, &record{Vats: Vats{bob, alice, carol}, Nonce: nonce, Began: at, Outcome: tc.recipient, teller: alice})
+				host.hearReport(alice, report{Vats: Vats{bob, alice, carol}, Nonce: nonce, Began: at, Outcome: tc.recipient})
 			}
 			if all := host.All(); len(all) != 1 {
 				t.Errorf("All() has %d handoffs, want 1", len(all))
-			} else if all[0].Outcome != tc.want {
-				t.Errorf("the outcome is %q, want %q", all[0].Outcome, tc.want)
+			} else if got := all[0].Handoffs[0].Outcome; got != tc.want {
+				t.Errorf("the outcome is %q, want %q", got, tc.want)
 			}
 		})
 	}
 }
 
-// TestBacklogWrapsAround overwrites a lane's deliveries with ends, which must not be mistaken for deliveries.
-func TestBacklogWrapsAround(t *testing.T) {
-	b, now := NewBacklog(newTestLog("plain:carol"), nil), time.Now()
-	for range laneReports {
-		b.Delivered(parts.Delivery{Introducer: "plain:bob", Recipient: "plain:alice", Nonce: [16]byte{1}})
+// A diagram has a heading for each handoff that says something new.
+func TestDistinctHandoffs(t *testing.T) {
+	vats, others := Vats{"bob", "alice", "carol"}, Vats{"carol", "alice", "dave"}
+	all := []*Handoff{
+		{ids: vats, Outcome: Done, IsForwarded: true},
+		{ids: vats, Outcome: Done, Published: "bla"},
+		{ids: vats, Outcome: Done},
+		{ids: vats, Outcome: Indirect, Err: "no way"},
+		{ids: vats, Outcome: Done, Took: Slow},
+		{ids: others, Outcome: Done, IsForwarded: true},
 	}
-	b.End(vat.HandoffEvent{Introducer: "plain:bob", Host: "plain:dave", Nonce: [16]byte{2}, Began: now, At: now})
-	hosts := map[string]bool{}
-	for _, h := range b.CatchUp().All() {
-		hosts[h.Host] = true
-	}
-	if !hosts["carol"] || !hosts["dave"] {
-		t.Errorf("the handoffs' hosts are %v, want carol and dave", hosts)
+	if got, want := distinct(all), []*Handoff{all[1], all[3], all[4], all[5]}; !slices.Equal(got, want) {
+		t.Errorf("distinct() = %v, want %v", got, want)
 	}
 }

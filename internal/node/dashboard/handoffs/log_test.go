@@ -1,7 +1,6 @@
 package handoffs
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/trace"
 )
@@ -24,10 +24,16 @@ func newTestLog(self string) *Log { return New(self, time.Second, plainNames{}) 
 // plainNames names the vats of plain mode, and nothing else.
 type plainNames struct{}
 
-func (plainNames) Vat(id string) string               { return strings.TrimPrefix(id, "plain:") }
-func (plainNames) Client(string) string               { return "" }
-func (plainNames) Reported(_, _ string)               {}
-func (plainNames) Method(m capnp.Method) capnp.Method { return m }
+func (plainNames) Vat(id string) string                   { return strings.TrimPrefix(id, "plain:") }
+func (plainNames) Client(string) string                   { return "" }
+func (plainNames) Reported(_, _ string)                   {}
+func (plainNames) Method(m capnp.Method) capnp.Method     { return m }
+func (plainNames) Published() map[parts.ObjectID][]string { return nil }
+
+// hearReport lets a vat tell of one handoff, without its messages.
+func (x *Log) hearReport(teller string, h report) {
+	x.Hear(teller, []string{string((&record{handoffs: []report{h}}).encode())}, 0)
+}
 
 // event returns a message as the vat of x sees it.
 func (x *Log) event(l trace.Line, at time.Time) trace.Event {
@@ -39,10 +45,10 @@ func TestFailedHandoffStays(t *testing.T) {
 	x, now := newTestLog("plain:alice"), time.Now()
 	x.End(vat.HandoffEvent{Introducer: "plain:bob", Host: "plain:carol", Nonce: [16]byte{1}, Began: now, At: now, Err: errors.New("no way")})
 	for i := range 3 * MaxOwn {
-		x.End(vat.HandoffEvent{Introducer: "plain:bob", Host: "plain:carol", Nonce: [16]byte{2, byte(i)}, Began: now, At: now})
+		x.End(vat.HandoffEvent{Introducer: "plain:bob", Host: "plain:carol", Nonce: [16]byte{2, byte(i), byte(i >> 8)}, Began: now, At: now})
 	}
 	all, _ := x.changed(0, MaxOwn)
-	if n := len(all); n != MaxOwn || all[0].Err != "no way" || all[0].Outcome != Indirect {
+	if n := len(all); n != MaxOwn || all[0].handoffs[0].Err != "no way" || all[0].handoffs[0].Outcome != Indirect {
 		t.Errorf("changed() has %d handoffs, and the first one is %+v", n, all[0])
 	}
 }
@@ -55,8 +61,8 @@ func TestQuestionReused(t *testing.T) {
 	x.SetFull(true)
 	x.Add(x.event(trace.Line{Msg: "return", From: "plain:carol", To: "plain:alice", ID: id(0)}, now.Add(time.Minute)))
 	all, _ := x.changed(0, MaxOwn)
-	if h := all[0]; h.Ended.Sub(h.Began) != time.Millisecond || len(h.Events) != 1 {
-		t.Errorf("after the Return of another call, the handoff took %v in %d messages, want 1ms in 1", h.Ended.Sub(h.Began), len(h.Events))
+	if h := all[0].handoffs[0]; h.Ended.Sub(h.Began) != time.Millisecond || len(all[0].events) != 1 {
+		t.Errorf("after the Return of another call, the handoff took %v in %d messages, want 1ms in 1", h.Ended.Sub(h.Began), len(all[0].events))
 	}
 }
 
@@ -73,13 +79,11 @@ func TestHostileHandoff(t *testing.T) {
 		x.Add(x.event(trace.Line{Msg: "return", From: "plain:alice", To: "plain:bob", ID: id(i), Error: strings.Repeat("x", 10_000)}, now))
 		x.Add(x.event(trace.Line{Msg: "return", From: "plain:alice", To: "plain:bob", ID: id(i + 1000)}, now))
 	}
-	h := x.records[0]
-	if len(x.records) != 1 || len(h.Events) > maxSteps || len(x.questions) != 0 || h.embargo != "0" {
-		t.Errorf("%d handoffs, %d messages, %d questions, embargo %q; want 1, at most %d, 0, and the first embargo", len(x.records), len(h.Events), len(x.questions), h.embargo, maxSteps)
+	if c := x.chains[0]; len(x.chains) != 1 || len(c.events) > maxSteps || !c.isCut || len(c.handoffs) != 1 {
+		t.Errorf("%d chains, %d messages, %d handoffs; want 1, at most %d, and 1", len(x.chains), len(c.events), len(c.handoffs), maxSteps)
 	}
-	text, err := json.Marshal(h.record)
-	if err != nil || len(text) > maxRecord {
-		t.Errorf("the record has %d bytes, %v, want at most %d", len(text), err, maxRecord)
+	if texts, _ := x.Tell(0); len(texts) != 1 || len(texts[0]) > maxRecord {
+		t.Errorf("Tell() has %d records, want one of at most %d bytes", len(texts), maxRecord)
 	}
 }
 
@@ -88,7 +92,7 @@ func TestNoEmbargo(t *testing.T) {
 	x, now := newTestLog("plain:alice"), time.Now()
 	x.Add(x.event(trace.Line{Msg: "accept", From: "plain:bob", To: "plain:alice", ID: id(0), Introducer: "plain:carol", Nonce: nonce}, now))
 	x.Add(x.event(trace.Line{Msg: "disembargo", From: "plain:carol", To: "plain:alice", Context: "accept"}, now))
-	if n := len(x.records[0].Events); n != 1 {
+	if n := len(x.chains[0].events); n != 1 {
 		t.Errorf("the handoff has %d messages, want only its Accept", n)
 	}
 }
@@ -100,11 +104,11 @@ func TestLongIDs(t *testing.T) {
 	x.Add(x.event(trace.Line{Msg: "accept", From: "plain:bob", To: "plain:alice", ID: id(0), Nonce: nonce, Embargo: long}, now))
 	x.Add(x.event(trace.Line{Msg: "disembargo", From: "plain:carol", To: "plain:alice", Context: "accept", Embargo: long}, now))
 	all, _ := x.changed(0, MaxOwn)
-	if len(all) != 1 || len(all[0].Events) != 2 {
+	if len(all) != 1 || len(all[0].events) != 2 {
 		t.Fatalf("changed() = %d handoffs, want one with 2 messages", len(all))
 	}
-	if text, err := json.Marshal(all[0]); err != nil || len(text) > 2000 {
-		t.Errorf("the record has %d bytes, %v", len(text), err)
+	if text := all[0].encode(); text == nil || len(text) > 2000 {
+		t.Errorf("the record has %d bytes", len(text))
 	}
 }
 
@@ -118,7 +122,7 @@ func TestFloodOfHandoffs(t *testing.T) {
 	for i := range flood {
 		x.Add(x.event(trace.Line{Msg: "accept", From: "plain:mallory", To: "plain:alice", ID: id(0), Introducer: "plain:bob", Nonce: fmt.Sprint(i)}, now))
 	}
-	if all, _ := x.changed(0, MaxOwn); len(all) != MaxOwn || all[0].Nonce != nonce {
+	if all, _ := x.changed(0, MaxOwn); len(all) != MaxOwn || all[0].handoffs[0].Nonce != nonce {
 		t.Errorf("changed() has %d handoffs, want %d, and that of bob", len(all), MaxOwn)
 	}
 	seen, after := map[string]bool{}, uint64(0)
@@ -128,7 +132,7 @@ func TestFloodOfHandoffs(t *testing.T) {
 			t.Fatalf("changed() has told %d handoffs, want %d", len(seen), MaxOwn)
 		}
 		for _, r := range all {
-			seen[r.Nonce] = true
+			seen[r.handoffs[0].Nonce] = true
 		}
 		after = version
 	}

@@ -2,53 +2,79 @@ package handoffs
 
 import "slices"
 
-// This file applies the rule of limit to a vat's own records. That happens for each handoff, so the counts are kept up to date.
+// This file applies the rule of limit to a vat's own chains. That happens for each handoff, so the counts are kept up to date.
 
-// A quota counts a peer's records. Its slow and failed handoffs have their own quota, so that they are kept longer.
+// A quota counts a peer's chains of one class.
 type quota struct {
-	peer        string
-	isInTrouble bool
-	used        int
+	peer  string
+	class class
+	used  int
 }
 
-// keep adds a new, empty record. Beyond MaxOwn, it evicts the oldest one among the largest quotas.
-func (x *Log) keep(r *ownRecord) {
-	x.records, x.byNonce[r.Nonce] = append(x.records, r), r
-	x.recount(r)
-	if len(x.records) <= MaxOwn {
+// A class has its own quotas, so that many chains of another one don't displace it.
+type class uint8
+
+const (
+	onlyForwarded class = iota // Its forwarded calls may belong to another vat's handoff.
+	successful
+	troubled // It has a slow or failed handoff.
+)
+
+func (c *chain) class() class {
+	isInTrouble := func(r *report) bool { return r.Err != "" || !r.Ended.IsZero() && r.Ended.Sub(r.Began) >= Slow }
+	switch {
+	case len(c.handoffs) == 0:
+		return onlyForwarded
+	case slices.ContainsFunc(c.handoffs, isInTrouble):
+		return troubled
+	}
+	return successful
+}
+
+// keep adds a chain. Beyond MaxOwn, it evicts the oldest one among the largest quotas.
+func (x *Log) keep(c *chain) {
+	x.chains = append(x.chains, c)
+	x.recount(c)
+	if len(x.chains) <= MaxOwn {
 		return
 	}
 	most := slices.MaxFunc(x.quotas, func(a, b *quota) int { return a.used - b.used }).used
-	i := slices.IndexFunc(x.records, func(r *ownRecord) bool { return r.quota.used == most })
-	old := x.records[i]
-	x.uncount(old)
-	delete(x.byNonce, old.Nonce)
-	x.records = slices.Delete(x.records, i, i+1)
-	clear(old.Events) // r reuses the memory. Only copies of the events leave the log: see changed.
-	r.Events, old.Events = old.Events[:0], nil
+	old := x.chains[slices.IndexFunc(x.chains, func(c *chain) bool { return c.quota.used == most })]
+	x.remove(old)
+	*old = chain{isEvicted: true}
 }
 
-// recount moves r to the quota that it belongs to. It must follow each change of its error or its times.
-func (x *Log) recount(r *ownRecord) {
-	isInTrouble := r.Err != "" || !r.Ended.IsZero() && r.Ended.Sub(r.Began) >= Slow
-	if r.quota != nil {
-		if r.quota.isInTrouble == isInTrouble {
+// remove undoes keep, and forgets the chain's links.
+func (x *Log) remove(c *chain) {
+	x.uncount(c)
+	for _, link := range c.links {
+		delete(x.byLink, link)
+	}
+	i := slices.Index(x.chains, c)
+	x.chains = slices.Delete(x.chains, i, i+1)
+}
+
+// recount moves c to the quota that it belongs to.
+func (x *Log) recount(c *chain) {
+	class := c.class()
+	if c.quota != nil {
+		if c.quota.class == class {
 			return
 		}
-		x.uncount(r)
+		x.uncount(c)
 	}
-	i := slices.IndexFunc(x.quotas, func(q *quota) bool { return q.isInTrouble == isInTrouble && q.peer == r.peer })
+	i := slices.IndexFunc(x.quotas, func(q *quota) bool { return q.class == class && q.peer == c.peer })
 	if i < 0 {
-		i, x.quotas = len(x.quotas), append(x.quotas, &quota{peer: r.peer, isInTrouble: isInTrouble})
+		i, x.quotas = len(x.quotas), append(x.quotas, &quota{peer: c.peer, class: class})
 	}
-	r.quota = x.quotas[i]
-	r.quota.used++
+	c.quota = x.quotas[i]
+	c.quota.used++
 }
 
-func (x *Log) uncount(r *ownRecord) {
-	r.quota.used--
-	if r.quota.used == 0 {
-		x.quotas = slices.DeleteFunc(x.quotas, func(q *quota) bool { return q == r.quota })
+func (x *Log) uncount(c *chain) {
+	c.quota.used--
+	if c.quota.used == 0 {
+		x.quotas = slices.DeleteFunc(x.quotas, func(q *quota) bool { return q == c.quota })
 	}
-	r.quota = nil
+	c.quota = nil
 }

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 	"github.com/vatwork/vatwork/vat/trace"
 )
@@ -18,18 +20,50 @@ type Vats struct {
 	Host       string `json:"host"`
 }
 
-// A record is what one vat knows about a handoff. It identifies vats by their ids.
+// A record is what one vat knows about a chain. It identifies vats by their ids.
 type record struct {
-	Vats
-	Nonce   string        `json:"nonce"`
-	Events  []trace.Event `json:"events"`
-	Began   time.Time     `json:"began"`
-	Ended   time.Time     `json:"ended,omitzero"` // zero while the handoff goes on, or if the vat does not see the end
-	Outcome Outcome       `json:"outcome"`
-	Err     string        `json:"error,omitempty"`
-	Clients Vats          `json:"clients,omitzero"` // the names that clients have given themselves; set only in what vats tell each other
+	teller   string // the vat that recorded it
+	handoffs []report
+	events   []trace.Event
+	links    []string // include those of handoffs
+	isCut    bool     // there were more events
 
-	teller string // the vat that recorded it
+	ahead   time.Duration // how far the teller's clock was ahead. The record's times are corrected for that.
+	methods methodNames   // see addNames
+}
+
+// methodNames has the names of the methods in a record, by methodKey. Only one vat of a chain may have a schema.
+type methodNames map[string]string
+
+// methodKey identifies a call's method while that has no name.
+func methodKey(l trace.Line) string { return l.Interface + "." + l.Method }
+
+// A report is what one vat knows about a handoff.
+type report struct {
+	Vats
+	Nonce       string    `json:"nonce"` // only its link if IsForwarded is set
+	Began       time.Time `json:"began"`
+	Ended       time.Time `json:"ended,omitzero"` // zero while the handoff goes on, or if the vat does not see the end
+	Outcome     Outcome   `json:"outcome"`
+	Err         string    `json:"error,omitempty"`
+	IsForwarded bool      `json:"forwarded,omitempty"` // see vat.HandoffEvent
+	Published   string    `json:"published,omitempty"` // the names of the object, which only its host knows; see nameObjects
+	Clients     Vats      `json:"clients,omitzero"`    // the names that clients have given themselves; set only in what vats tell each other
+
+	objects   []parts.ObjectID // that this vat has delivered. A forwarded call can return several.
+	isPartial bool             // it began while the log got only RareMessages
+}
+
+// A toldRecord is a record in JSON. Earlier releases have a record for each handoff. They read only the first handoff and the
+// events, and ignore a record without a nonce.
+type toldRecord struct {
+	report               // the first handoff, or zero
+	Events []trace.Event `json:"events"`
+	More   []report      `json:"more,omitempty"`
+	Links  []string      `json:"links,omitempty"`
+	IsCut  bool          `json:"cut,omitempty"`
+
+	Methods methodNames `json:"methods,omitempty"`
 }
 
 // An Outcome says how a handoff ended.
@@ -48,73 +82,113 @@ const (
 	maxOpen = time.Minute // longer than any handoff takes. While no page is open, the introducer doesn't record the end.
 )
 
-// hasEmbargo reports whether r has an Accept that has to wait for a Disembargo. r may be nil.
-func (r *record) hasEmbargo() bool {
-	return r != nil && slices.ContainsFunc(r.Events, func(e trace.Event) bool { return e.Line.Msg == "accept" && e.Line.Embargo != "" })
+func (r *record) sharesLink(other *record) bool {
+	return slices.ContainsFunc(r.links, func(link string) bool { return slices.Contains(other.links, link) })
 }
 
-// readRecord reads what another vat told, and truncates its texts: see Log.Hear.
+// mentions reports whether a vat takes part in the chain of r.
+func (r *record) mentions(id string) bool {
+	return id == r.teller || slices.ContainsFunc(r.handoffs, func(h report) bool { return h.include(id) }) ||
+		slices.ContainsFunc(r.events, func(e trace.Event) bool { return e.Line.From == id || e.Line.To == id })
+}
+
+func (v Vats) include(id string) bool { return id == v.Introducer || id == v.Recipient || id == v.Host }
+
+// encode returns r for another vat, with as many events as fit into maxRecord. It returns nil if that isn't possible.
+func (r *record) encode() []byte {
+	told := toldRecord{Events: r.events, Links: r.links, IsCut: r.isCut, Methods: r.methods}
+	if all := slices.Clone(r.handoffs); len(all) > 0 {
+		// For earlier releases, all vats put the same one first, and one that has an Accept if they can.
+		first := max(0, slices.IndexFunc(all, func(h report) bool { return !h.IsForwarded }))
+		all[0], all[first] = all[first], all[0]
+		told.report, told.More = all[0], all[1:]
+	}
+	for {
+		if text, err := json.Marshal(told); err == nil && len(text) <= maxRecord {
+			return text
+		} else if len(told.Events) == 0 {
+			return nil
+		}
+		told.Events, told.IsCut = told.Events[:len(told.Events)/2], true
+	}
+}
+
+// readRecord reads what another vat told, and truncates its texts and lists: see Log.Hear.
 func readRecord(text []byte, teller string, ahead time.Duration) (*record, error) {
 	if len(text) > maxRecord {
 		return nil, fmt.Errorf("a record of %d bytes, want at most %d", len(text), maxRecord)
 	}
-	r := &record{teller: teller}
-	if err := json.Unmarshal(text, r); err != nil {
+	var told toldRecord
+	if err := json.Unmarshal(text, &told); err != nil {
 		return nil, err
 	}
-	if r.Nonce == "" || len(r.Nonce) > maxID || !slices.Contains([]string{r.Introducer, r.Recipient, r.Host}, teller) {
+	r := &record{teller: teller, isCut: told.IsCut || len(told.Events) > maxSteps, ahead: ahead, methods: methodNames{}}
+	for key, name := range told.Methods {
+		if len(r.methods) < maxSteps && len(key) <= maxID {
+			r.methods[key] = format.Cut(name)
+		}
+	}
+	for _, link := range told.Links[:min(len(told.Links), maxLinks)] {
+		r.links = append(r.links, strings.Clone(linkOf(link)))
+	}
+	for _, h := range append([]report{told.report}, told.More[:min(len(told.More), maxLinks)]...) {
+		if !isValid(h.Nonce) || !h.include(teller) {
+			continue
+		}
+		if !slices.Contains([]Outcome{Open, Done, Indirect, Broken}, h.Outcome) {
+			h.Outcome = Unknown
+		}
+		h.Err, h.Published, h.Began = format.Cut(h.Err), format.Cut(h.Published), h.Began.Add(-ahead)
+		if !h.Ended.IsZero() {
+			h.Ended = h.Ended.Add(-ahead)
+		}
+		r.handoffs = append(r.handoffs, h)
+		if !slices.Contains(r.links, linkOf(h.Nonce)) {
+			r.links = append(r.links, linkOf(h.Nonce))
+		}
+	}
+	if len(r.links) == 0 {
 		return nil, errors.New("a record of a handoff in which the member has no part")
 	}
-	if !slices.Contains([]Outcome{Open, Done, Indirect, Broken}, r.Outcome) {
-		r.Outcome = Unknown
-	}
-	r.Err = format.Cut(r.Err)
-	r.Began = r.Began.Add(-ahead)
-	if !r.Ended.IsZero() {
-		r.Ended = r.Ended.Add(-ahead)
-	}
-	r.Events = slices.Clone(r.Events[:min(len(r.Events), maxSteps)]) // The others need no memory any more.
-	for i, e := range r.Events {
+	for _, e := range told.Events[:min(len(told.Events), maxSteps)] {
 		if e.Out && e.Line.From != teller || !e.Out && e.Line.To != teller {
 			return nil, errors.New("a message of others")
 		}
 		e.At = e.At.Add(-ahead)
-		r.Events[i] = trimmed(e, r.Nonce)
+		r.events = append(r.events, trimmed(e))
 	}
 	return r, nil
 }
 
-// trimmed returns e with only what belongs to the handoff with a nonce. Texts and lists of peers are truncated.
-func trimmed(e trace.Event, nonce string) trace.Event {
+// trimmed returns e with the texts and lists of peers truncated, and with only the link of a forwarded call.
+func trimmed(e trace.Event) trace.Event {
 	l := &e.Line
 	for _, text := range []*string{&l.Msg, &l.Which, &l.Context, &l.ResultsTo, &l.Embargo, &l.Method, &l.Interface, &l.Error} {
 		if *text != "" {
 			*text = format.Cut(*text)
 		}
 	}
-	if l.Nonce != nonce {
-		l.Nonce = ""
+	if l.Msg != "provide" && l.Msg != "accept" {
+		l.Nonce = linkOf(l.Nonce)
 	}
-	if len(l.Nonces) > 0 {
-		l.Nonces = []string{nonce}
+	caps, others := contactsIn(*l), 0
+	for _, c := range l.Caps {
+		if c.Nonce == "" && others < maxListed {
+			caps, others = append(caps, c), others+1
+		}
 	}
-	capsWith := func(nonce string) []trace.Cap {
-		return few(slices.DeleteFunc(slices.Clone(l.Caps), func(c trace.Cap) bool { return c.Nonce != nonce }))
+	for i := range caps {
+		caps[i].Path, caps[i].By = few(caps[i].Path), few(caps[i].By)
 	}
-	if nonce == "" {
-		l.Caps = capsWith("")
-	} else {
-		l.Caps = append(capsWith(nonce), capsWith("")...)
-	}
-	for i := range l.Caps {
-		l.Caps[i].Path, l.Caps[i].By = few(l.Caps[i].Path), few(l.Caps[i].By)
-	}
-	l.By = few(l.By)
+	l.Caps, l.Nonces, l.By = caps, few(l.Nonces), few(l.By)
 	if l.Target != nil && l.Target.Path != nil {
 		l.Target = &trace.Target{Import: l.Target.Import, Answer: l.Target.Answer, Path: few(l.Target.Path)}
 	}
 	return e
 }
 
+// maxListed is how many entries of a peer's list are kept.
+const maxListed = 4
+
 // few returns a copy of the beginning of a list of a peer.
-func few[T any](all []T) []T { return slices.Clone(all[:min(len(all), 4)]) }
+func few[T any](all []T) []T { return slices.Clone(all[:min(len(all), maxListed)]) }

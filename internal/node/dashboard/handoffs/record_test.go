@@ -4,41 +4,43 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 
 // TestReadRecord reads a handoff record of a member whose clock is an hour ahead.
 func TestReadRecord(t *testing.T) {
 	now := time.Now()
-	good := func() *record {
-		return &record{
-			Nonce: nonce, Vats: Vats{"plain:bob", "plain:alice", "plain:carol"}, Began: now.Add(time.Hour), Outcome: "won",
+	good := func() *toldRecord {
+		return &toldRecord{
+			report: report{Nonce: nonce, Vats: Vats{"plain:bob", "plain:alice", "plain:carol"}, Began: now.Add(time.Hour), Outcome: "won"},
 			Events: []trace.Event{{Out: true, At: now.Add(time.Hour), Line: trace.Line{Msg: "provide", From: "plain:bob", To: "plain:carol"}}},
 		}
 	}
 	for _, tt := range []struct {
 		name   string
-		change func(*record)
+		change func(*toldRecord)
 		err    string
 	}{
-		{"good", func(*record) {}, ""},
-		{"long texts", func(r *record) {
+		{"good", func(*toldRecord) {}, ""},
+		{"long texts", func(r *toldRecord) {
 			r.Err = strings.Repeat("x", 10_000)
 			r.Events[0].Line.Error, r.Events[0].Line.Context = r.Err, r.Err
 		}, ""},
-		{"many messages", func(r *record) {
+		{"many messages", func(r *toldRecord) {
 			for range 100 {
 				r.Events = append(r.Events, r.Events[0])
 			}
 		}, ""},
-		{"too long", func(r *record) { r.Err = strings.Repeat("x", maxRecord) }, "bytes"},
-		{"no nonce", func(r *record) { r.Nonce = "" }, "no part"},
-		{"a handoff of others", func(r *record) { r.Introducer = "plain:dave" }, "no part"},
-		{"a message of others", func(r *record) { r.Events[0].Out = false }, "message of others"},
+		{"too long", func(r *toldRecord) { r.Err = strings.Repeat("x", maxRecord) }, "bytes"},
+		{"no nonce", func(r *toldRecord) { r.Nonce = "" }, "no part"},
+		{"a handoff of others", func(r *toldRecord) { r.Introducer = "plain:dave" }, "no part"},
+		{"a message of others", func(r *toldRecord) { r.Events[0].Out = false }, "message of others"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := good()
@@ -57,11 +59,11 @@ func TestReadRecord(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !got.Began.Equal(now) || !got.Events[0].At.Equal(now) || got.Outcome != Unknown || len(got.Events) > maxSteps {
+			if h := got.handoffs[0]; !h.Began.Equal(now) || !got.events[0].At.Equal(now) || h.Outcome != Unknown || len(got.events) > maxSteps {
 				t.Errorf("readRecord() = %+v", got)
 			}
-			if text, err := json.Marshal(got); err != nil || len(text) > 20_000 {
-				t.Errorf("%d bytes are kept, %v", len(text), err)
+			if text := got.encode(); text == nil || len(text) > 20_000 {
+				t.Errorf("%d bytes are kept", len(text))
 			}
 		})
 	}
@@ -72,11 +74,7 @@ func TestFloodOfRecords(t *testing.T) {
 	x, now := newTestLog("plain:dave"), time.Now()
 	hear := func(by string, n int, began time.Time) {
 		for i := range n {
-			text, err := json.Marshal(record{Nonce: fmt.Sprint(by, i), Vats: Vats{by, "plain:alice", "plain:bob"}, Began: began, Outcome: Done})
-			if err != nil {
-				t.Fatal(err)
-			}
-			x.Hear(by, []string{string(text)}, 0)
+			x.hearReport(by, report{Nonce: fmt.Sprint(i, by), Vats: Vats{by, "plain:alice", "plain:bob"}, Began: began, Outcome: Done})
 		}
 	}
 	hear("plain:carol", 10, now)
@@ -87,7 +85,7 @@ func TestFloodOfRecords(t *testing.T) {
 	}
 	shown := map[string]int{}
 	for _, h := range Latest(all, 50) {
-		shown[h.Introducer]++
+		shown[h.Handoffs[0].Introducer]++
 	}
 	if want := map[string]int{"carol": 10, "mallory": 40}; !maps.Equal(shown, want) {
 		t.Errorf("the page shows handoffs by %v, want %v", shown, want)
@@ -96,12 +94,53 @@ func TestFloodOfRecords(t *testing.T) {
 
 // TestForeignNonce reads the record of a member that falsely claims a part in a handoff.
 func TestForeignNonce(t *testing.T) {
-	now := time.Now()
-	own := record{Nonce: nonce, Vats: Vats{"plain:bob", "plain:alice", "plain:carol"}, Began: now, Outcome: Done}
+	x, now := newTestLog("plain:dave"), time.Now()
+	own := report{Nonce: nonce, Vats: Vats{"plain:bob", "plain:alice", "plain:carol"}, Began: now, Outcome: Done}
 	foreign := own
 	foreign.Introducer, foreign.Began = "plain:mallory", now.Add(-time.Hour)
-	s := newTestLog("plain:dave").join(map[string]*record{"plain:alice": &own, "plain:carol": &own, "plain:mallory": &foreign})
-	if s.Introducer != "bob" || !s.Began.Equal(now) {
-		t.Errorf("the handoff is %+v, want that alice and carol tell", s)
+	x.hearReport("plain:mallory", foreign)
+	x.hearReport("plain:alice", own)
+	x.hearReport("plain:carol", own)
+	all := x.All()
+	if d := all[len(all)-1]; len(d.Handoffs) != 1 || d.Handoffs[0].Introducer != "bob" || !d.Began.Equal(now) || len(d.tellers) != 2 {
+		t.Errorf("the diagram is %+v, want what alice and carol tell", d)
+	}
+}
+
+// releasedRecord is how earlier releases tell of a handoff, and what they read of a record.
+type releasedRecord struct {
+	Introducer string        `json:"introducer"`
+	Recipient  string        `json:"recipient"`
+	Host       string        `json:"host"`
+	Nonce      string        `json:"nonce"`
+	Events     []trace.Event `json:"events"`
+	Began      time.Time     `json:"began"`
+	Outcome    string        `json:"outcome"`
+}
+
+// An earlier release has separate records for a handoff and for the result of a forwarded call. They join the host's chain, and it
+// can read the host's record. That doesn't have the whole nonce of the forwarded call.
+func TestRecordsOfEarlierRelease(t *testing.T) {
+	const alice, bob, carol, ofCall = "plain:alice", "plain:bob", "plain:carol", "cd000000000000000000000000000001"
+	x, now := newTestLog(carol), time.Now()
+	x.SetFull(true)
+	x.Add(x.event(trace.Line{Msg: "call", From: bob, To: carol, ID: id(1), ResultsTo: "thirdParty", Recipient: alice, Nonce: ofCall}, now))
+	x.Delivered(parts.Delivery{Introducer: bob, Recipient: alice, Nonce: [16]byte{0: 0xcd, 15: 1}, IsForwarded: true}, now)
+	x.Add(x.event(trace.Line{Msg: "thirdPartyAnswer", From: carol, To: alice, ID: id(9), Introducer: bob, Nonce: ofCall}, now))
+	x.Add(x.event(trace.Line{Msg: "return", From: carol, To: alice, ID: id(9), Caps: []trace.Cap{{Which: "thirdPartyHosted", Vat: bob, Nonce: nonce, Vine: id(0)}}}, now))
+	for _, r := range []releasedRecord{{bob, alice, carol, ofCall, nil, now, "done"}, {carol, alice, bob, nonce, nil, now, "done"}} {
+		text, _ := json.Marshal(r)
+		x.Hear(alice, []string{string(text)}, 0)
+	}
+	if all := x.All(); len(all) != 1 || len(all[0].Steps) != 3 || !slices.Equal(all[0].Silent, []string{"bob"}) {
+		t.Errorf("All() = %+v, want one diagram with three steps, from alice and carol", all)
+	}
+	texts, _ := x.Tell(0)
+	var read releasedRecord
+	if err := json.Unmarshal([]byte(texts[0]), &read); err != nil || read.Nonce != nonce || read.Introducer != carol || len(read.Events) != 3 {
+		t.Errorf("an earlier release reads %+v, %v", read, err)
+	}
+	if strings.Contains(texts[0], ofCall) {
+		t.Errorf("the record has the nonce of a forwarded call: %s", texts[0])
 	}
 }

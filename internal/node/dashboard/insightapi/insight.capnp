@@ -17,7 +17,7 @@ interface Insight {
 
   handoffs @1 (after :UInt64) -> (records :List(Text), version :UInt64, now :Int64);
   # Returns what the node has recorded of handoffs, as far as that has changed after a version, and the version for the next question.
-  # What has changed first comes first, and there can be more after 20 records. A record is JSON: see record in package handoffs. now is
+  # What has changed first comes first, and there can be more after 20 records. A record is JSON: see toldRecord in package handoffs. now is
   # the node's clock, in nanoseconds since 1970.
 
   references @2 () -> (references :List(Reference), hasMore :Bool);

@@ -26,7 +26,7 @@ func (x Insight) Sessions(ctx context.Context) (sessions []Session, failed []str
 }
 
 // Returns what the node has recorded of handoffs, as far as that has changed after a version, and the version for the next question.
-// What has changed first comes first, and there can be more after 20 records. A record is JSON: see record in package handoffs. now is
+// What has changed first comes first, and there can be more after 20 records. A record is JSON: see toldRecord in package handoffs. now is
 // the node's clock, in nanoseconds since 1970.
 func (x Insight) Handoffs(ctx context.Context, after uint64) (records []string, version uint64, now int64, err error) {
 	c := ref.Begin(ctx, x.Ref, &insight_handoffs, capnp.ObjectSize{DataSize: 8}, 0)
@@ -61,7 +61,7 @@ type InsightServer interface {
 	// Returns the sessions with other members, the busiest first, and the ids of members that do not answer the node.
 	Sessions(ctx context.Context) (sessions []Session, failed []string, err error)
 	// Returns what the node has recorded of handoffs, as far as that has changed after a version, and the version for the next question.
-	// What has changed first comes first, and there can be more after 20 records. A record is JSON: see record in package handoffs. now is
+	// What has changed first comes first, and there can be more after 20 records. A record is JSON: see toldRecord in package handoffs. now is
 	// the node's clock, in nanoseconds since 1970.
 	Handoffs(ctx context.Context, after uint64) (records []string, version uint64, now int64, err error)
 	// Returns which vats can call the objects of the node. Those with names come first.

@@ -1,0 +1,34 @@
+package engine
+
+import (
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// ObjectAt identifies the object of this vat that dest leads to, also through a membrane. It returns the zero value for a promise, and for
+// an object of a peer. It is called in turns.
+func ObjectAt(dest graph.Destination) parts.ObjectID {
+	o, isLocal := session.Behind(dest, nil).(*session.Object)
+	if !isLocal {
+		return parts.ObjectID{}
+	}
+	if b := bindingAt(o); b != nil { // An object can get another session.Object each time it is passed to the loop.
+		return parts.NewObjectID(b.object)
+	}
+	return parts.NewObjectID(o)
+}
+
+// ObjectID is like ObjectAt, for a reference. It must not be called in a turn.
+func (r *Ref) ObjectID() (id parts.ObjectID) {
+	if r == nil || r.err != nil {
+		return id
+	}
+	switch end := r.end().(type) {
+	case *object:
+		return parts.NewObjectID(end)
+	case graph.Destination:
+		r.e.Load().Loop.Run(func() { id = ObjectAt(r.destination()) })
+	}
+	return id
+}
