@@ -36,22 +36,24 @@ func init() {
 }
 
 // Begun returns a function that waits until the calls made on an object so far have begun, or ctx ends. It gives up on an
-// object that is stuck: one that begins no call for the time of patience.
-func Begun(ctx context.Context, object capnp.Client, patience time.Duration) (wait func()) {
+// object that is stuck: one that begins no call for the time of patience. It reports whether the calls have begun or failed.
+func Begun(ctx context.Context, object capnp.Client, patience time.Duration) (wait func() bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	answer, release := object.SendCall(ctx, capnp.Send{Method: queued})
 	object = object.AddRef()
-	return func() {
+	return func() bool {
 		var watching sync.WaitGroup
 		watching.Go(func() {
 			defer cancel()
 			awaitStall(ctx, object, patience)
 		})
 		<-answer.Done()
+		isAnswered := ctx.Err() == nil
 		cancel()
 		watching.Wait()
 		release()
 		object.Release()
+		return isAnswered
 	}
 }
 

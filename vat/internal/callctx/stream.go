@@ -21,6 +21,14 @@ func (s *Stream) Renew() {
 	s.caller.Store(&rpc.CallContext{Stream: max(rand.Uint32(), 1), IsStreaming: true})
 }
 
+// ID returns the rpc.CallContext.Stream that Mark adds now, or 0.
+func (s *Stream) ID() uint32 {
+	if own := s.caller.Load(); own != nil {
+		return own.Stream
+	}
+	return 0
+}
+
 // Mark adds s to c, the context of a streaming call, or of another call that follows streaming calls. c may be nil.
 func (s *Stream) Mark(c *rpc.CallContext, isStreaming bool) *rpc.CallContext {
 	own := s.caller.Load()

@@ -146,8 +146,8 @@ func (p *parcel) window() *flow.Window {
 
 // enterWindow counts the beginning of a streaming call.
 func (p *parcel) enterWindow() {
-	c := p.call
-	c.number = p.window().Begin(c.local.Size, c.e.Core.PeerLimits())
+	c, w := p.call, p.window()
+	c.number, p.charge.Stream = w.Begin(c.local.Size, c.e.Core.PeerLimits()), w.Stream().ID()
 	if o := c.options.Streams; o != nil {
 		o.Began()
 	}

@@ -18,8 +18,8 @@ type Receiver interface {
 // A Forwarder is a driver.Host that passes calls on.
 type Forwarder interface {
 	// Forwards says where calls go at the moment, in a turn. If isSending is true, one is on its way, so a forwarder that is
-	// going to hold it must return the promise that it will wait on.
-	Forwards(isSending bool) Forwarding
+	// going to hold it must return the promise that it will wait on. stream is that call's rpc.CallContext.Stream.
+	Forwards(isSending bool, stream uint32) Forwarding
 }
 
 // A Forwarding describes a Forwarder.
@@ -49,9 +49,9 @@ type Route struct {
 }
 
 // RouteOf returns the route from d, in a turn.
-func RouteOf(d graph.Destination) Route { return routeOf(d, false) }
+func RouteOf(d graph.Destination) Route { return routeOf(d, false, 0) }
 
-func routeOf(d graph.Destination, isSending bool) Route {
+func routeOf(d graph.Destination, isSending bool, stream uint32) Route {
 	r := Route{IsPlain: true}
 	for range session.MaxRelays {
 		r.Receiver = session.Behind(d, nil)
@@ -60,7 +60,7 @@ func routeOf(d graph.Destination, isSending bool) Route {
 		if !ok {
 			break
 		}
-		f := forwarder.Forwards(isSending)
+		f := forwarder.Forwards(isSending, stream)
 		r.name, r.expectsHost = cmp.Or(r.name, f.Name), f.ExpectsHost
 		if f.To == nil {
 			r.isHolding, r.distributes = !f.Distributes, f.Distributes
@@ -75,7 +75,7 @@ func routeOf(d graph.Destination, isSending bool) Route {
 // Distributes reports whether d leads to a Forwarder that chooses an object for each call, in a turn.
 func Distributes(d graph.Destination) bool {
 	f, ok := hostAt(graph.End(d)).(Forwarder)
-	return ok && f.Forwards(false).Distributes
+	return ok && f.Forwards(false, 0).Distributes
 }
 
 // DescribeMailbox is session.MailboxHost.DescribeMailbox for the Forwarder at d.

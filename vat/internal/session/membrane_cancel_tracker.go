@@ -131,7 +131,7 @@ func (t *tracker) follow() {
 	case delegate != nil:
 		t.state = trackingNext
 		t.next = v.track(delegate.response, t.isAborted, t.finish)
-		v.afterCancel(func() {
+		v.Later(func() {
 			if delegate.contexts.Call() == nil { // The program has detached the call, as with context.WithoutCancel.
 				t.finish(nil)
 			}
@@ -141,15 +141,15 @@ func (t *tracker) follow() {
 		t.askPeer(q)
 	default:
 		t.state = trackingNext
-		v.afterCancel(func() { t.finish(nil) })
+		v.Later(func() { t.finish(nil) })
 	}
 }
 
 // isMember reports whether trackers wait for the peer. An outsider may be the holder of the revoked reference.
 func (v *Core) isMember(s *Session) bool { return v.cfg.IsMember == nil || v.cfg.IsMember(s.peer) }
 
-// afterCancel calls f in a later turn, once the methods that this turn has canceled know it.
-func (v *Core) afterCancel(f func()) { v.work.Later = append(v.work.Later, f) }
+// Later calls f in a later turn, once the methods that this turn has canceled know it.
+func (v *Core) Later(f func()) { v.work.Later = append(v.work.Later, f) }
 
 // askPeer lets the peer track the call q.
 func (t *tracker) askPeer(q *question) {
@@ -169,7 +169,7 @@ func (t *tracker) askPeer(q *question) {
 	case hasCheck || !s.has(OwnDialect):
 		t.finish(nil)
 	default: // An earlier release can only confirm that it has read the Finish. Any round trip after that shows it.
-		s.vat.afterCancel(func() {
+		s.vat.Later(func() {
 			response := s.vat.NewResponse(nil)
 			response.whenReturned(func() {
 				t.finish(s.lossIfEnded())

@@ -1,0 +1,2 @@
+// Package streams tests streams on reconnecting references whose host changes, on simulated nodes.
+package streams

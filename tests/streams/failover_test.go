@@ -1,0 +1,251 @@
+package streams_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/tests/twoparty"
+	"github.com/vatwork/vatwork/vat"
+)
+
+func losePower(w *world, host string)    { w.Partition(host) }
+func loseDatabase(w *world, host string) { w.BreakDatabase(nodetest.DatabaseHangs, host) }
+
+var failovers = []struct {
+	name string
+	kind kind
+	fail func(w *world, host string)
+}{
+	{"Find, power", byFind, losePower},
+	{"At, power", byAt, func(w *world, host string) { losePower(w, host); loseDatabase(w, host) }},
+	{"At, database", byAt, loseDatabase},
+	{"grant, database", byGrant, loseDatabase},
+}
+
+var senders = []struct {
+	name string
+	sender
+}{
+	{"member", member}, {"interceptor", intercepted}, {"client", client}, {"two-party peer", twoPartyPeer},
+	{"two relays", behindFront("front")}, {"proxy", behindFront("behind")}, {"the host itself", firstHost},
+}
+
+// upload has 32 senders write three items as the host fails. Each then waits for another time, up to 16 seconds, and
+// finishes its stream with last, which returns how many items it has added.
+func (w *world) upload(open func() twoparty.Upload, fail func(), last func(u twoparty.Upload, sender int) int) {
+	var all [32]twoparty.Upload
+	for i := range all {
+		all[i] = open()
+		fixture.Must(all[i].Done(w.Context()))
+	}
+	fail()
+	var uploads sync.WaitGroup
+	var holes atomic.Int32
+	for i, u := range all {
+		uploads.Go(func() {
+			for n := 1; n <= 3; n++ {
+				_ = u.Write(w.Context(), item(i, n)) // Done has to fail, too.
+			}
+			time.Sleep(time.Duration(i) * 500 * time.Millisecond)
+			added := last(u, i)
+			if _, err := u.Done(w.Context()); err == nil && w.storedBy(i) != 3+added {
+				holes.Add(1)
+			}
+		})
+	}
+	time.AfterFunc(30*time.Second, w.Heal)
+	uploads.Wait()
+	if n := holes.Load(); n > 0 {
+		w.Errorf("done has succeeded for %d streams with a hole", n)
+	}
+	w.wantNoneMisplaced()
+}
+
+// TestNoHoles lets the host fail with items unanswered. Neither done nor further items may overtake them at the next host.
+func TestNoHoles(t *testing.T) {
+	for i, f := range failovers {
+		for k, s := range senders {
+			if s.name == "the host itself" && strings.HasSuffix(f.name, "power") || s.name == "client" && strings.HasPrefix(f.name, "At") {
+				continue
+			}
+			t.Run(f.name+", "+s.name, func(t *testing.T) {
+				longtests.Half(t, i, k)
+				simulate(t, f.kind, func(w *world, host string) {
+					w.upload(s.sender(w, host), func() { f.fail(w, host) }, func(u twoparty.Upload, sender int) int {
+						if sender%2 == 1 && u.Write(w.Context(), item(sender, 4)) != nil {
+							return w.storedBy(sender) - 3 // The sender has got the error, so its next call is no part of the stream.
+						}
+						return sender % 2
+					})
+				})
+			})
+		}
+	}
+}
+
+// awaitNextHost returns when u has reached another host than the given one.
+func (w *world) awaitNextHost(u twoparty.Upload, former string) {
+	for {
+		ctx, cancel := context.WithTimeout(w.Context(), 100*time.Millisecond)
+		host, err := u.Done(ctx)
+		if cancel(); err == nil && string(rune(host)) != former {
+			return
+		}
+	}
+}
+
+// TestOthersDontWait has streams wait for a silent host, with more items than the next host's mailbox has room for. Other callers use
+// that host meanwhile.
+func TestOthersDontWait(t *testing.T) {
+	for i, f := range failovers {
+		for k, s := range senders[:2] {
+			t.Run(f.name+", "+s.name, func(t *testing.T) {
+				longtests.Half(t, i, k)
+				simulate(t, f.kind, func(w *world, host string) { w.wantOthersServed(s.sender(w, host), host, f.fail) })
+			})
+		}
+	}
+}
+
+func (w *world) wantOthersServed(open func() twoparty.Upload, host string, fail func(*world, string)) {
+	ctx, other, waiting := w.Context(), open(), make([]twoparty.Upload, 40)
+	for i := range waiting {
+		waiting[i] = open()
+		fixture.Must(waiting[i].Done(ctx))
+	}
+	fixture.Must(other.Done(ctx))
+	fail(w, host)
+	for i, u := range waiting {
+		fixture.Check(w.T, u.Write(ctx, item(1+i, 1)))
+	}
+	w.awaitNextHost(other, host)
+	done := vat.Start(ctx, func(ctx context.Context) error { _, err := waiting[0].Done(ctx); return err })
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	for i, u := range waiting[1:] {
+		writers.Go(func() {
+			for n := 2; n < 50 && u.Write(ctx, item(2+i, n)) == nil; n++ {
+			}
+		})
+	}
+	time.Sleep(10 * time.Millisecond)
+	began := time.Now()
+	for n := 1; n < 5; n++ {
+		fixture.Check(w.T, other.Write(vat.OneWay(ctx), item(0, n)))
+	}
+	fixture.Check(w.T, other.Write(ctx, item(0, 5)))
+	if _, err := other.Done(ctx); err != nil || w.storedBy(0) != 5 || time.Since(began) > 200*time.Millisecond {
+		w.Errorf("another stream has ended with %v after %v", err, time.Since(began))
+	}
+	if err := done(); err == nil || errors.Is(err, vat.NotRun) || time.Since(began) < 200*time.Millisecond {
+		w.Errorf("done returned %v after %v, want it to wait for the item's error", err, time.Since(began))
+	}
+}
+
+// TestStreamGoesOnAfterLateAnswers cuts a sender off from a healthy host for a moment, just as the name gets a better one.
+func TestStreamGoesOnAfterLateAnswers(t *testing.T) {
+	simulate(t, func(w *world) {
+		w.publish("a", vatwork.AsStandby())
+		w.open = func(at vatwork.Finder) twoparty.Upload { return vatwork.Find[twoparty.Upload](at, "log") }
+	}, func(w *world, _ string) {
+		u := w.open(w.front)
+		fixture.Must(u.Done(w.Context()))
+		w.PartitionOneWay("front", "a")
+		w.publish("b", vatwork.InGroup())
+		time.AfterFunc(2500*time.Millisecond, w.Heal)
+		for n := 1; n <= 50; n++ {
+			fixture.Check(w.T, u.Write(w.Context(), item(0, n)))
+			time.Sleep(40 * time.Millisecond)
+		}
+		if host, err := u.Done(w.Context()); err != nil || host != 'b' || w.storedBy(0) != 50 {
+			w.Errorf("Done() = %c, %v, with %d of 50 items", host, err, w.storedBy(0))
+		}
+		w.wantNoneMisplaced()
+	})
+}
+
+// TestStreamLeavesStuckObject gives the name to another node while the former object, whose node answers, hangs in an item.
+func TestStreamLeavesStuckObject(t *testing.T) {
+	simulate(t, byFind, func(w *world, _ string) {
+		hangs := make(chan struct{})
+		defer close(hangs)
+		w.work = func(_ context.Context, host string) {
+			if host == "a" {
+				<-hangs
+			}
+		}
+		u := w.open(w.front)
+		fixture.Check(w.T, u.Write(w.Context(), item(0, 1)))
+		time.Sleep(time.Second)
+		go w.Node("a").Close()
+		time.Sleep(2 * time.Second)
+		fixture.Check(w.T, u.Write(w.Context(), item(1, 1)))
+		if time.Sleep(time.Second); w.storedBy(1) != 1 {
+			w.Error("the next item waits for the stuck one")
+		}
+	})
+}
+
+// TestAnnouncedMoveKeepsOrder stops the host on a lossy network, so that its answers are late. One-way messages, which belong to no
+// stream, would overtake items that waited for them.
+func TestAnnouncedMoveKeepsOrder(t *testing.T) {
+	for name, serve := range map[string]kind{"Find": byFind, "At": byAt} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, serve, func(w *world, host string) {
+				const items = 1000
+				w.work = func(context.Context, string) { time.Sleep(2 * time.Millisecond) }
+				w.Degrade(0.05, 20*time.Millisecond)
+				u, closed := w.open(w.front), make(chan error, 1)
+				for n := 1; n <= items; n++ {
+					ctx := w.Context()
+					if n == items/4 {
+						go func() { closed <- w.Node(host).Close() }()
+					} else if n%10 == 0 {
+						ctx = vat.OneWay(ctx)
+					}
+					fixture.Check(w.T, u.Write(ctx, item(0, n)))
+					time.Sleep(time.Millisecond)
+				}
+				if _, err := u.Done(w.Context()); err != nil || w.storedBy(0) != items {
+					w.Errorf("Done() = %v, with %d of %d items", err, w.storedBy(0), items)
+				}
+				fixture.Check(w.T, <-closed)
+				w.wantNoneMisplaced()
+			})
+		})
+	}
+}
+
+// TestManyStreams has more streams fail at once than a vat remembers.
+func TestManyStreams(t *testing.T) {
+	longtests.Extra(t)
+	simulate(t, byAt, func(w *world, host string) {
+		var all []twoparty.Upload
+		for key := 0; len(all) < 6000; key++ {
+			if u := logs.At(w.front, fmt.Sprint(key/100)); string(rune(fixture.Must(u.Done(w.Context())))) == host {
+				all = append(all, u)
+			}
+		}
+		losePower(w, host)
+		loseDatabase(w, host)
+		for i, u := range all {
+			fixture.Check(w.T, u.Write(w.Context(), item(i, 1)))
+		}
+		w.awaitNextHost(w.open(w.front), host)
+		for i, u := range all {
+			fixture.Check(w.T, u.Write(w.Context(), item(i, 2)))
+		}
+		time.Sleep(time.Minute)
+		w.wantNoneMisplaced()
+	})
+}
