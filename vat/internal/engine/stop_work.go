@@ -79,6 +79,15 @@ func (w Work) IsFinite() bool { return w.at.at.isFinite() || w.Results.IsFinite(
 // IsQueued reports whether a result of WorkOf waits for its object's turn.
 func (w Work) IsQueued() bool { return w.at.queuedAt() != nil }
 
+// IsAtActor reports whether a result of WorkOf is queued or running at an actor.
+func (w Work) IsAtActor() bool {
+	b := w.at.queuedAt()
+	if w.at.at != nil {
+		b = w.at.at.binding
+	}
+	return b != nil && b.host() != nil
+}
+
 // PassedTo returns the peer to which this vat has passed a result of WorkOf, or nil.
 func (w Work) PassedTo() *session.Session { return w.at.Peer }
 

@@ -77,6 +77,23 @@ func (c *workCounter) countOrphan(a *answer) {
 	c.counts[a.s], c.isSeen[r] = n, true
 }
 
+// AbortedCallbacks returns the results of the peers' calls that the stop would wait for, if they weren't callbacks of calls that it aborts.
+func (v *Core) AbortedCallbacks() (all []*Response) {
+	callbacks, isSeen := map[*Session][]graph.Destination{}, map[*Response]bool{}
+	for _, s := range v.sessions {
+		callbacks[s] = s.abortedCallbacks()
+	}
+	for _, s := range v.sessions {
+		s.answers.each(func(_ uint32, a *answer) {
+			r := a.chargedResponse()
+			if r != nil && r.charge != nil && !isSeen[r] && a.isWork(nil) && !a.isWork(callbacks[r.charge.session]) {
+				all, isSeen[r] = append(all, r), true
+			}
+		})
+	}
+	return all
+}
+
 // chargedResponse returns the response that has the charge for the call of a. It may be nil.
 func (a *answer) chargedResponse() *Response {
 	d, r := &a.s.vat.Drain, a.response

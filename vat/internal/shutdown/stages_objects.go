@@ -88,6 +88,7 @@ func (r *run) stopActors(ctx context.Context) <-chan struct{} {
 	if r.plan.Unpublish != nil {
 		r.plan.Unpublish()
 	}
+	r.countCallbacks(true)
 	stopped := make(chan struct{})
 	r.cfg.Supervisor.Close(ErrClosing, func() { close(stopped) })
 	hadTime := ctx.Err() == nil
@@ -140,6 +141,8 @@ func (r *run) countLosses(isInTime bool) {
 }
 
 func (r *run) closeVat(ctx context.Context) <-chan struct{} {
+	r.countCallbacks(false)
+	r.warnOfCallbacks()
 	err := r.cfg.Close()
 	if ctx.Err() == nil {
 		if late := r.cfg.Driver.AwaitShutdowns(ctx); late != nil {
