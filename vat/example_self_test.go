@@ -2,6 +2,7 @@ package vat_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"log/slog"
@@ -56,6 +57,29 @@ func ExampleSelf() {
 		log.Fatal(err)
 	}
 	fmt.Println(g.Greet(context.Background(), "Bob and Carol"))
+	// Output: Hello, Bob! You are number 1. Hello, Carol! You are number 2. <nil>
+}
+
+// greetTogether sends both calls before it waits for their results. They arrive in this order.
+func greetTogether(ctx context.Context, g greeting.Greeter) (one, two string, err error) {
+	waitOne := vat.Start(ctx, func(ctx context.Context) (err error) { one, err = g.Greet(ctx, "Bob"); return err })
+	waitTwo := vat.Start(ctx, func(ctx context.Context) (err error) { two, err = g.Greet(ctx, "Carol"); return err })
+	err = errors.Join(waitOne(), waitTwo())
+	return one, two, err
+}
+
+// One goroutine has two calls in flight.
+func ExampleStart_twoCalls() {
+	v, err := vat.New(vat.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer v.Close()
+	g, err := vat.SpawnActor[greeting.Greeter](v, greeting.GreeterMethods, newUsher)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(greetTogether(context.Background(), g))
 	// Output: Hello, Bob! You are number 1. Hello, Carol! You are number 2. <nil>
 }
 
