@@ -131,6 +131,13 @@ func TestStopReportsMailboxesOfChildren(t *testing.T) {
 		defer r.tick(r.below("child"))()
 		r.wantLosses(two)
 	})
+	run(t, "a batch that a tick has flushed", func(r *rig) {
+		r.spawn(r.props("a", on{"Started": func(c actor.Context) {
+			child := fixture.Must(c.SpawnNamed(r.props("child", nil), "child"))
+			scheduler.NewTimerScheduler(c).SendOnce(0, c.Spawn(r.props("sibling", on{"tick": slowly(child, "one", []int{2})})), "tick")
+		}}))
+		r.wantLosses(two)
+	})
 	run(t, "a sibling's result", func(r *rig) {
 		r.spawn(r.props("a", on{"Started": func(c actor.Context) {
 			child := fixture.Must(c.SpawnNamed(r.props("child", nil), "child"))
@@ -186,6 +193,15 @@ func TestStopIgnoresOtherMessages(t *testing.T) {
 				cancel <- timers.RequestRepeatedly(0, 100*time.Millisecond, c.Self(), "tick")
 			}})
 			return <-cancel
+		},
+		"ticks that a parent answers while its child stops": func(r *rig) func() {
+			return r.tick(r.spawn(r.props("a", on{"Started": spawning("child", r.props("child", on{"Stopping": sleep})),
+				"tick": func(c actor.Context) { c.Send(r.below("child"), "ping") }})))
+		},
+		"ticks that a child forwards": func(r *rig) func() {
+			r.spawnWithChild(on{"Started": spawning("leaf", r.props("leaf", on{"tick": sleep})),
+				"tick": func(c actor.Context) { c.Forward(r.below("child/leaf")) }})
+			return r.tick(r.below("child"))
 		},
 		"ticks for an actor that can't start": func(r *rig) func() {
 			return r.tick(r.spawn(r.props("a", on{"Started": crash}), actors.Policy{Restarts: 1000, Backoff: time.Hour}))

@@ -72,6 +72,14 @@ func (b *mailbox) noteOthers(n int) {
 	}
 }
 
+// isCurrentWork reports whether the message that has left the mailbox last is work.
+func (b *mailbox) isCurrentWork() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	_, isOther := slices.BinarySearch(b.others, b.posted.Load()-int64(b.size()))
+	return !isOther
+}
+
 // work returns how many of the queued messages are work. withCurrent includes the message that has left the mailbox last. A tick that
 // is being posted counts as queued: otherwise it could hide the oldest job.
 func (b *mailbox) work(withCurrent bool) int {

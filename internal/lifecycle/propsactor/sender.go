@@ -2,6 +2,7 @@ package propsactor
 
 import (
 	"path"
+	"reflect"
 	"runtime"
 	"strings"
 
@@ -32,18 +33,29 @@ func IsOfProgram(msg any) bool {
 // isWork reports whether msg, which the calling goroutine sends to m, is work. A scheduler's messages never are. Once the actor has
 // been poisoned, neither are those of other goroutines, such as tickers and remote's readers: the stop doesn't wait for them.
 func (m *Member) isWork(msg any) bool {
-	a := m.actor
+	a, sender := m.actor, Receiving()
 	switch {
 	case !IsOfProgram(msg):
 		return false
-	case Receiving() != nil:
-		return true
+	case sender != nil:
+		return !sender.isRelaying(msg)
 	case a.isPoisoned.Load():
 		return isInActor() || a.cfg.Members.IsCallerAwaited()
 	case m.isTop && a.cfg.Stopping.Err() == nil && !m.isSuspended.Load():
 		return true // It will finish its mailbox, so spare the sender the look at its stack.
 	}
 	return !isInScheduler()
+}
+
+// isRelaying reports whether m handles a message that is no work, such as a tick, and msg only passes that on. After Stopping, any
+// message does: a parent receives ticks until its children have stopped, and those must not make new work. It runs on m's goroutine.
+func (m *Member) isRelaying(msg any) bool {
+	if !m.isBusy.Load() {
+		return false
+	}
+	msg, current := actor.UnwrapEnvelopeMessage(msg), m.context.Message()
+	isSame := reflect.TypeOf(msg) == reflect.TypeOf(current) && reflect.ValueOf(msg).Comparable() && msg == current
+	return (isSame || m.hasSeenStopping.Load()) && !m.mailbox.isCurrentWork()
 }
 
 // isInScheduler reports whether the calling goroutine is a timer of protoactor's package scheduler. It goes by the file of the goroutine's
