@@ -59,8 +59,10 @@ func TestAnyNameIsTheID(t *testing.T) {
 			_, err := r.ask(r.vat.ActorSystem().NewLocalPID(id), "hi")
 			fixture.WantError(r.T, err, "has stopped")
 		}
-		if len(found) != len(names) {
-			r.Errorf("the tree had %v, want %q", found, names)
+		for _, name := range names {
+			if !found[name] {
+				r.Errorf("no path in the tree has led to the PID %q", name)
+			}
 		}
 	})
 }
