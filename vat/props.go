@@ -57,10 +57,14 @@ func SpawnPropsNamed(v *Vat, props *actor.Props, name string, opts ...SpawnOptio
 	case v.isOwnID(name):
 		return nil, fmt.Errorf("vat: SpawnPropsNamed: the ID %.200q is reserved for the vat: choose another name", name)
 	}
-	// Spawns of one name take turns. Otherwise one could return the PID of an actor that can't take messages yet.
+	// Spawns of one name take turns. Otherwise one could return the PID of an actor that can't take messages yet. An actor that
+	// has started needs no turn: with a synchronized dispatcher, its own spawn may be the caller.
 	done := make(chan struct{})
 	defer close(done)
-	for v.registeredMember(name) == nil {
+	for {
+		if m := v.registeredMember(name); m != nil && m.HasStarted() {
+			return v.system.NewLocalPID(name), actor.ErrNameExists
+		}
 		other, isBusy := v.props.spawning.LoadOrStore(name, done)
 		if !isBusy {
 			defer v.props.spawning.Delete(name)
@@ -68,7 +72,6 @@ func SpawnPropsNamed(v *Vat, props *actor.Props, name string, opts ...SpawnOptio
 		}
 		<-other.(chan struct{})
 	}
-	return v.system.NewLocalPID(name), actor.ErrNameExists
 }
 
 // isOwnID reports whether an ID is reserved for the processes of the vat and its actor system.

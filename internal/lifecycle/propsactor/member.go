@@ -30,6 +30,7 @@ type Member struct {
 	isStopping      atomic.Bool                      // Stop has been sent. Set under mu.
 	nudge           atomic.Pointer[actor.Terminated] // see resumeStop; the actor doesn't receive it
 
+	hasStarted    atomic.Bool
 	isSuspended   atomic.Bool
 	isBusy        atomic.Bool // It handles a message from its mailbox.
 	isInterrupted atomic.Bool // see interrupt
@@ -66,6 +67,9 @@ func (m *Member) SendUserMessage(pid *actor.PID, msg any) {
 		m.actor.cfg.Members.countLoss(m, 1)
 	}
 }
+
+// HasStarted reports whether the actor has received Started. A member is in the registry before its mailbox can take messages.
+func (m *Member) HasStarted() bool { return m.hasStarted.Load() }
 
 // ID returns the ID of the actor's PID.
 func (m *Member) ID() string { return m.pid.Id }
@@ -204,6 +208,8 @@ func (m *Member) receive(c actor.ReceiverContext, e *actor.MessageEnvelope, next
 		defer m.isBusy.Store(false)
 	}
 	switch msg := e.Message.(type) {
+	case *actor.Started:
+		m.hasStarted.Store(true)
 	case *actor.Stopping:
 		m.hasSeenStopping.Store(true)
 	case *actor.Terminated:

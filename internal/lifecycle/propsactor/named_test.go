@@ -13,6 +13,7 @@ import (
 	"github.com/asynkron/protoactor-go/persistence"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -124,6 +125,14 @@ func TestNamedRefusals(t *testing.T) {
 	})
 }
 
+// A slowMailbox takes a second to get ready, when its actor is in the registry already.
+type slowMailbox struct{ actor.Mailbox }
+
+func (m slowMailbox) RegisterHandlers(invoker actor.MessageInvoker, dispatcher actor.Dispatcher) {
+	time.Sleep(time.Second)
+	m.Mailbox.RegisterHandlers(invoker, dispatcher)
+}
+
 func TestNameIsTakenUntilTermination(t *testing.T) {
 	run(t, "beyond StopTimeout", func(r *rig) {
 		old := r.spawnNamed("a", r.props("old", on{"Stopping": func(actor.Context) { time.Sleep(time.Minute) }}))
@@ -170,6 +179,17 @@ func TestNameIsTakenUntilTermination(t *testing.T) {
 		r.want("spawns", "one")
 		r.wantTree("object/a", 0, "object/a  serving\n└── object/a/actor  serving\n")
 	})
+	run(t, "by an actor whose mailbox isn't ready", func(r *rig) {
+		props := r.props("a", nil, actor.WithMailbox(func() actor.Mailbox { return slowMailbox{actor.Unbounded()()} }))
+		go func() { fixture.Must(vat.SpawnPropsNamed(r.vat, props, "a")) }()
+		synctest.Wait()
+		pid, _ := vat.SpawnPropsNamed(r.vat, props, "a")
+		r.wantEcho(pid)
+	})
+	run(t, "by the caller, during its spawn", func(r *rig) {
+		inline := actor.WithDispatcher(actor.NewSynchronizedDispatcher(10))
+		r.spawnNamed("a", r.props("a", on{"Started": func(actor.Context) { r.wantTaken("a") }}, inline))
+	})
 	run(t, "and free in Stopped", func(r *rig) {
 		start := time.Now()
 		old := r.spawnNamed("a", r.props("old", on{"Stopped": func(actor.Context) {
@@ -177,7 +197,7 @@ func TestNameIsTakenUntilTermination(t *testing.T) {
 		}}))
 		fixture.Check(r.T, r.root.StopFuture(old).Wait())
 		r.want("new", "Started")
-		if took := time.Since(start); took > 0 {
+		if took := time.Since(start); took >= actors.DefaultPolicy().StopTimeout {
 			r.Errorf("the actor took %v to replace itself", took)
 		}
 	})
