@@ -54,16 +54,16 @@ type report struct {
 	isPartial bool             // it began while the log got only RareMessages
 }
 
-// A toldRecord is a record in JSON. Earlier releases have a record for each handoff. They read only the first handoff and the
-// events, and ignore a record without a nonce.
+// A toldRecord is a record in JSON. Its handoffs and events are each split in two, for earlier releases: see released.go.
 type toldRecord struct {
-	report               // the first handoff, or zero
-	Events []trace.Event `json:"events"`
-	More   []report      `json:"more,omitempty"`
-	Links  []string      `json:"links,omitempty"`
-	IsCut  bool          `json:"cut,omitempty"`
+	report // may be zero
 
-	Methods methodNames `json:"methods,omitempty"`
+	More       []report      `json:"more,omitempty"`
+	Events     []trace.Event `json:"events"`
+	Forwarding []trace.Event `json:"forwarding,omitempty"`
+	Links      []string      `json:"links,omitempty"`
+	IsCut      bool          `json:"cut,omitempty"`
+	Methods    methodNames   `json:"methods,omitempty"`
 }
 
 // An Outcome says how a handoff ended.
@@ -96,20 +96,15 @@ func (v Vats) include(id string) bool { return id == v.Introducer || id == v.Rec
 
 // encode returns r for another vat, with as many events as fit into maxRecord. It returns nil if that isn't possible.
 func (r *record) encode() []byte {
-	told := toldRecord{Events: r.events, Links: r.links, IsCut: r.isCut, Methods: r.methods}
-	if all := slices.Clone(r.handoffs); len(all) > 0 {
-		// For earlier releases, all vats put the same one first, and one that has an Accept if they can.
-		first := max(0, slices.IndexFunc(all, func(h report) bool { return !h.IsForwarded }))
-		all[0], all[first] = all[first], all[0]
-		told.report, told.More = all[0], all[1:]
-	}
-	for {
+	told := toldRecord{Links: r.links, IsCut: r.isCut, Methods: r.methods}
+	told.setHandoffs(r.handoffs, r.teller)
+	for events := r.events; ; events, told.IsCut = events[:len(events)/2], true {
+		told.setEvents(events)
 		if text, err := json.Marshal(told); err == nil && len(text) <= maxRecord {
 			return text
-		} else if len(told.Events) == 0 {
+		} else if len(events) == 0 {
 			return nil
 		}
-		told.Events, told.IsCut = told.Events[:len(told.Events)/2], true
 	}
 }
 
@@ -122,7 +117,8 @@ func readRecord(text []byte, teller string, ahead time.Duration) (*record, error
 	if err := json.Unmarshal(text, &told); err != nil {
 		return nil, err
 	}
-	r := &record{teller: teller, isCut: told.IsCut || len(told.Events) > maxSteps, ahead: ahead, methods: methodNames{}}
+	events := told.allEvents()
+	r := &record{teller: teller, isCut: told.IsCut || len(events) > maxSteps, ahead: ahead, methods: methodNames{}}
 	for key, name := range told.Methods {
 		if len(r.methods) < maxSteps && len(key) <= maxID {
 			r.methods[key] = format.Cut(name)
@@ -150,7 +146,7 @@ func readRecord(text []byte, teller string, ahead time.Duration) (*record, error
 	if len(r.links) == 0 {
 		return nil, errors.New("a record of a handoff in which the member has no part")
 	}
-	for _, e := range told.Events[:min(len(told.Events), maxSteps)] {
+	for _, e := range events[:min(len(events), maxSteps)] {
 		if e.Out && e.Line.From != teller || !e.Out && e.Line.To != teller {
 			return nil, errors.New("a message of others")
 		}

@@ -19,7 +19,7 @@ func TestReadRecord(t *testing.T) {
 	good := func() *toldRecord {
 		return &toldRecord{
 			report: report{Nonce: nonce, Vats: Vats{"plain:bob", "plain:alice", "plain:carol"}, Began: now.Add(time.Hour), Outcome: "won"},
-			Events: []trace.Event{{Out: true, At: now.Add(time.Hour), Line: trace.Line{Msg: "provide", From: "plain:bob", To: "plain:carol"}}},
+			Events: []trace.Event{{Out: true, At: now.Add(time.Hour), Line: trace.Line{Msg: "provide", ID: id(0), From: "plain:bob", To: "plain:carol"}}},
 		}
 	}
 	for _, tt := range []struct {
@@ -119,7 +119,7 @@ type releasedRecord struct {
 }
 
 // An earlier release has separate records for a handoff and for the result of a forwarded call. They join the host's chain, and it
-// can read the host's record. That doesn't have the whole nonce of the forwarded call.
+// can read the host's record, without the forwarded call. Nobody gets that call's whole nonce.
 func TestRecordsOfEarlierRelease(t *testing.T) {
 	const alice, bob, carol, ofCall = "plain:alice", "plain:bob", "plain:carol", "cd000000000000000000000000000001"
 	x, now := newTestLog(carol), time.Now()
@@ -137,10 +137,22 @@ func TestRecordsOfEarlierRelease(t *testing.T) {
 	}
 	texts, _ := x.Tell(0)
 	var read releasedRecord
-	if err := json.Unmarshal([]byte(texts[0]), &read); err != nil || read.Nonce != nonce || read.Introducer != carol || len(read.Events) != 3 {
+	if err := json.Unmarshal([]byte(texts[0]), &read); err != nil || read.Nonce != nonce || read.Introducer != carol || len(read.Events) != 1 {
 		t.Errorf("an earlier release reads %+v, %v", read, err)
 	}
 	if strings.Contains(texts[0], ofCall) {
 		t.Errorf("the record has the nonce of a forwarded call: %s", texts[0])
+	}
+}
+
+// A record that is too large for an answer loses its later messages, and not its handoffs.
+func TestLargeRecordIsCut(t *testing.T) {
+	r := &record{handoffs: []report{{Nonce: nonce, Vats: Vats{"bob", "alice", "carol"}}}}
+	for range maxSteps {
+		r.events = append(r.events, trace.Event{Line: trace.Line{Msg: "resolve", To: "alice", From: strings.Repeat("x", 1000)}})
+	}
+	got, err := readRecord(r.encode(), "alice", 0)
+	if err != nil || !got.isCut || len(got.events) != maxSteps/2 || len(got.handoffs) != 1 {
+		t.Errorf("readRecord() = %+v, %v", got, err)
 	}
 }
