@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/internal/builtincall"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/trace"
 )
@@ -39,7 +40,8 @@ type TracedMessage struct {
 	Peer     transport.VatID `json:"peer"`
 	MoreCaps int             `json:"moreCaps,omitempty"` // beyond those in Line.Caps
 
-	method capnp.Method // of a call
+	method       capnp.Method // of a call
+	isEmptyBatch bool
 }
 
 // MethodKey returns the key of a call's method in TraceBatch.Names.
@@ -90,6 +92,7 @@ func (t *tracer) tap(tapped vat.TapEvent) {
 	if tapped.Message.Which() == rpc.Message_Which_call {
 		call, _ := tapped.Message.Call()
 		m.method = capnp.Method{InterfaceID: call.InterfaceId(), MethodID: call.MethodId()}
+		m.isEmptyBatch = isEmptyBatch(call)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -106,6 +109,17 @@ func (t *tracer) tap(tapped vat.TapEvent) {
 		default:
 		}
 	}
+}
+
+// isEmptyBatch reports whether a call only asks if its target takes batches of one-way messages.
+func isEmptyBatch(call rpc.Call) bool {
+	if call.InterfaceId() != vatnet.Batch_TypeID {
+		return false
+	}
+	params, _ := call.Params()
+	content, _ := params.Content()
+	messages, _ := content.Struct().Ptr(0)
+	return len(messages.Data()) == 0
 }
 
 func (t *tracer) drop(m TracedMessage) {
@@ -198,7 +212,9 @@ func (t *tracer) namesOf(messages []TracedMessage) map[string]string {
 		}
 		seen[m.method] = true
 		kind, _ := builtincall.Classify(m.Line.Interface, m.Line.Method)
-		if name := parts.Of(t.vat).NameMethod(m.method).MethodName; name != "" && kind == builtincall.Ordinary { // Others have labels.
+		if m.method.InterfaceID == vatnet.Batch_TypeID {
+			names[MethodKey(m.Line)] = "(batch of one-way messages)"
+		} else if name := parts.Of(t.vat).NameMethod(m.method).MethodName; name != "" && kind == builtincall.Ordinary { // Others have labels.
 			names[MethodKey(m.Line)] = name
 		}
 	}

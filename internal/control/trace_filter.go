@@ -85,7 +85,7 @@ func (f *traceFilter) admitCall(m *TracedMessage, question entry) (isShown bool)
 	case builtincall.Marker, builtincall.Routing:
 		isShown = f.hasTarget(m)
 	case builtincall.Ordinary:
-		isShown = !f.isInternal(m.method) || slices.Contains(benchmarkLoad, m.method.InterfaceID)
+		isShown = !f.isInternal(m.method) && !m.isEmptyBatch || slices.Contains(benchmarkLoad, m.method.InterfaceID)
 	}
 	f.questions.set(question, kind, isShown)
 	if t := m.Line.Target; isShown && t != nil && t.Import != nil {

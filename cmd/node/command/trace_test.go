@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/party"
+	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
@@ -220,6 +221,29 @@ func TestTraceOmitsInternalTraffic(t *testing.T) {
 	})
 }
 
+// One-way messages appear one by one, or as a batch. The call that asks whether the receiver takes batches doesn't.
+func TestTraceOfOneWayMessages(t *testing.T) {
+	simulateTrace(t, func(t *testing.T, s *traceScene) {
+		receiver := ticker.SubscriberFunc(func(context.Context, uint32) error { return nil })
+		check(t, vatwork.Publish(t.Context(), s.carol, "receiver", receiver, vatwork.WithSchema(ticker.RegisterSchema)))
+		r, x := startTrace(t, "", s.carol), vatwork.Find[ticker.Subscriber](s.alice, "receiver")
+		send := func(count uint32) {
+			for i := range count {
+				check(t, x.Update(vat.OneWay(t.Context()), i))
+			}
+			time.Sleep(time.Second)
+		}
+		send(4)
+		send(4)
+		if text := r.out.String(); strings.Count(text, " call ") != 8 || strings.Count(text, " update on ") != 8 {
+			t.Errorf("want eight calls of update, and no others:\n%s", text)
+		}
+		send(200)
+		r.stop()
+		r.wantNone(`deliver|0x`)
+	})
+}
+
 // The trace goes on without a node, follows it after its restart, and ends with the last one.
 func TestTraceOutlivesNodes(t *testing.T) {
 	simulateTrace(t, func(t *testing.T, s *traceScene) {
@@ -282,6 +306,10 @@ func TestTraceDelaysNoStop(t *testing.T) {
 	simulateTrace(t, func(t *testing.T, s *traceScene) {
 		waiting, blocked := startTrace(t, "", s.carol), startBlockedTrace(t, "", s.carol)
 		s.chain()
+		x, err := vatwork.Lookup[party.CapBla](t.Context(), s.alice, "bla")
+		check(t, err)
+		check(t, x.Bar(t.Context(), "").Resolve(t.Context()))
+		time.Sleep(10 * time.Millisecond) // The command has just asked for more.
 		timeToStop := func(n *vatwork.Node) time.Duration {
 			began := time.Now()
 			check(t, n.Close())
