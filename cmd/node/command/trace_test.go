@@ -141,8 +141,9 @@ func TestTraceOfChain(t *testing.T) {
 		mermaid := startTrace(t, "--mermaid", s.alice, s.bob, s.carol)
 		s.chain()
 		for _, r := range []*traceRun{all, two} {
-			r.wantLines(`^[\d:.]+ alice -> bob call \d+ \S+ on import \d+$`, `bob -> alice return \d+: senderPromise`,
-				`bob -> carol provide \d+, target import \d+, to alice \(nonce \w{4}…\)`, `alice -> carol accept`)
+			r.wantLines(`\A[\d:.]+ alice -> bob call \d+ \S+ on import \d+$`, `bob -> alice return \d+: senderPromise`,
+				`bob -> alice resolve`, `alice -> carol accept`)
+			r.wantLines(`bob -> carol provide \d+, target import \d+, to alice \(nonce \w{4}…\)`, `carol -> alice return \d: senderHosted`)
 			r.wantLines(`bob -> carol call \d+ bar on import \d+, results to alice`, `bob -> carol call \d+ creek on answer`,
 				`carol -> alice return \d{10}: results`)
 			r.wantLines(`alice -> bob disembargo`, `bob -> carol disembargo`, `carol -> alice return \d: senderHosted`)
@@ -257,6 +258,7 @@ func TestTraceOutlivesNodes(t *testing.T) {
 		s.chain()
 		r.wantLines(`alice -> bob call \d+ creek`, `alice -> carol accept`)
 		s.Kill(s.alice)
+		time.Sleep(time.Second)
 		s.Kill(s.carol)
 		r.wait()
 		want := "tracing alice, carol\n.*no longer tracing alice: it has stopped\n.*tracing alice again\n.*no longer tracing alice.*\n.*no longer tracing carol.*\n$"
