@@ -111,7 +111,7 @@
 //
 //	failed         the method returned an error, the call was canceled, or the reference was null
 //	disconnected   the session or the peer was lost, and the call may have run; get a new reference
-//	overloaded     a limit was reached, and the message names it
+//	overloaded     a limit was reached, and the message usually names it
 //	unimplemented  the object has no such method
 //
 // exc.IsType also works on wrapped errors. If a method returns a wrapped error, its caller gets the full text and the

@@ -14,9 +14,9 @@ import (
 // Limits caps the resources that peers and local code can use in a vat. Each comment says what the limit counts, what
 // happens beyond it, and the default. A zero field uses the default.
 //
-// "overloaded" means that a call fails with an exception of that type, which names the limit. "Abort" means that the
-// session closes, and the peer is told why. [Vat.Exceeded] counts both. transport.Limits has the limits for messages
-// and handshakes.
+// "overloaded" means that a call fails with an exception of that type, which usually names the limit. "Abort" means
+// that the session closes, and the peer is told why. [Vat.Exceeded] counts both. transport.Limits has the limits for
+// messages and handshakes.
 type Limits struct {
 	// To and from one peer, at a time.
 	Questions    int // outstanding calls to the peer; beyond: overloaded, or Abort at twice as many unexpected third-party answers. 65,536
@@ -40,17 +40,17 @@ type Limits struct {
 	TwoParty   int // peers connected through ServeTwoParty, over all listeners; beyond: a new peer replaces a silent one, or gets an Abort. 1,024
 
 	// PeerBytes bounds the memory for all peers together. A peer may use half of what the others leave free.
-	PeerBytes int // total memory held for peers; beyond: overloaded, and Abort for a peer that does not read or finish. 1024 MiB
+	PeerBytes int // total memory held for peers; beyond: overloaded, and Abort for a peer that does not read or finish. 1 GiB
 
 	// Times.
 	Dial      time.Duration // time to reach a peer (handoffs wait half of it for a connected host); beyond: disconnected. 10s
-	Unreached time.Duration // how long handoffs avoid a peer after a handoff's dial has timed out or was refused; beyond: handoffs dial it again. 1m0s
+	Unreached time.Duration // how long handoffs avoid a peer after a handoff's dial has timed out or was refused; beyond: handoffs dial it again. 1m
 	Handoff   time.Duration // time an Accept waits for its provision, or (plus Dial) for its Return; beyond: calls go through the introducer, or fail as disconnected. 30s
-	Kept      time.Duration // time results are kept for a vat that hasn't accepted them; beyond: the introducer accepts them. 1m0s
-	Results   time.Duration // time an Accept waits for a call's results while the host is alive; beyond: as for Handoff. 24h0m0s
+	Kept      time.Duration // time results are kept for a vat that hasn't accepted them; beyond: the introducer accepts them. 1m
+	Results   time.Duration // time an Accept waits for a call's results while the host is alive; beyond: as for Handoff. 24h
 	Probe     time.Duration // time for a peer reported dead to answer a liveness probe; beyond: its session closes. 2s
 	Awaited   time.Duration // time between the two messages that redirect a forwarded call; beyond: its results return through the forwarder. 30s
-	Idle      time.Duration // time a session stays open without references or calls, other than canceled ones; beyond: it closes, and reopens on demand. 5m0s
+	Idle      time.Duration // time a session stays open without references or calls, other than canceled ones; beyond: it closes, and reopens on demand. 5m
 }
 
 // DefaultLimits returns the defaults of all limits.

@@ -56,7 +56,8 @@ func (j *job) Output(ctx context.Context) (jobapi.Output, error) {
 	}
 	output := worker.Object.Run(ctx, saved.Key(ctx), j.Text) // waits for the commit
 	vat.Go(ctx)
-	return vat.Give(ctx, output), output.Resolve(ctx) // Returning earlier would cancel Run.
+	// Returning the reference would keep Run going, but Start drops it. So wait, or the end of Start would cancel Run.
+	return vat.Give(ctx, output), output.Resolve(ctx)
 }
 
 // Share returns a link for viewers. It replaces an earlier one.

@@ -162,9 +162,15 @@ func declaredValue(all []source, value ast.Expr) ast.Expr {
 	return value
 }
 
-// written returns the value of a limit for readers, such as 16,384, 64 MiB or 10s.
+// written returns the value of a limit for readers, such as 16,384, 64 MiB, 1 GiB, 10s or 24h.
 func written(v reflect.Value) string {
 	if d, ok := v.Interface().(time.Duration); ok {
+		switch {
+		case d > 0 && d%time.Hour == 0:
+			return fmt.Sprintf("%dh", d/time.Hour)
+		case d > 0 && d%time.Minute == 0:
+			return fmt.Sprintf("%dm", d/time.Minute)
+		}
 		return d.String()
 	}
 	n := uint64(0)
@@ -172,6 +178,9 @@ func written(v reflect.Value) string {
 		n = uint64(v.Int())
 	} else {
 		n = v.Uint()
+	}
+	if n >= 1<<30 && n%(1<<30) == 0 {
+		return fmt.Sprintf("%d GiB", n>>30)
 	}
 	if n >= 1<<20 && n%(1<<20) == 0 {
 		return fmt.Sprintf("%d MiB", n>>20)
