@@ -19,6 +19,10 @@ import (
 //
 // The name has 1 to [MaxLabelBytes] bytes, and doesn't begin with [Scheme]. Writing the grant revokes an earlier one with the same
 // name. If the name or a term is invalid, the link is "", and the write fails.
+//
+// A reference that a holder passes to the object isn't the same as the original for IsSame, so pass a link or a key for anything that
+// the object compares. A revocation disconnects a program that used [Dial], which thereby loses its other references at that node,
+// too. Return a link for a right that must last.
 func Grant(ctx context.Context, name string, all ...Term) (link string, _ Change) {
 	return keyed.Grant(ctx, name, termsOf(all))
 }

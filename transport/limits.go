@@ -20,7 +20,8 @@ type Limits struct {
 	MaxHandshakes int // connections that are in the handshake or waiting for Accept; beyond: a new one replaces the oldest one from the busiest address. 1,024
 
 	// MaxQueuedBytes is the queue's only limit, because sessions never stop reading and answering. The queue's memory
-	// overhead is up to 25%.
+	// overhead is up to 25%. Between nodes, calls and large results fail as overloaded shortly before the queue is full,
+	// beginning with those of the heaviest callers. If it still overflows, the node logs a warning.
 	MaxQueuedBytes int // bytes queued for a peer that does not read; beyond: the connection closes with a *SlowPeerError. 256 MiB
 
 	// In a vat's graceful stop, a peer that is still taking results gets longer than CloseGrace.

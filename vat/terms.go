@@ -33,7 +33,8 @@ func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) 
 	}
 }
 
-// Expires revokes the reference at the given time. The zero time means never.
+// Expires revokes the reference at the given time. The zero time means never. The expiry reaches other nodes only
+// after a network delay, or when they detect a partition.
 func Expires(at time.Time) Term { return func(t *terms) { t.allowed.Until = at } }
 
 // MaxCalls allows n calls in total across all holders. Later ones fail as [Forbidden].

@@ -22,6 +22,13 @@ import (
 // tls.NewListener. Limits.TwoParty bounds how many peers are connected.
 //
 // A node's vat offers such peers nothing: use vatwork.ServeTwoParty.
+//
+// # Streams
+//
+// docs/interop.md describes the streams of such peers. They have these further limits:
+//   - After a failed stream, a client gets a working reference by releasing its own and asking for it again. It has to
+//     reconnect only if a proxying node lacks the schema. A node remembers the latest 4,096 failed streams.
+//   - The items that go-capnp's client cancels still run.
 func (v *Vat) ServeTwoParty(l net.Listener) error { return v.ServeTwoPartyWith(l, TwoPartyOptions{}) }
 
 // TwoPartyOptions apply to the peers of one listener: see [Vat.ServeTwoPartyWith].
@@ -50,6 +57,9 @@ func (v *Vat) ServeTwoPartyWith(l net.Listener, o TwoPartyOptions) error {
 //
 // The connection is closed when all capabilities that came over it are released. "tcp" is neither
 // encrypted nor authenticated: see DialTwoPartyTLS.
+//
+// Some servers never answer a canceled call, which then counts against Limits.Questions. If only such calls remain, the
+// vat closes the connection after Limits.Idle.
 func (v *Vat) DialTwoParty(ctx context.Context, network, address string) (capnp.Client, error) {
 	return v.DialTwoPartyTLS(ctx, network, address, nil)
 }

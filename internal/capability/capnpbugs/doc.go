@@ -13,4 +13,14 @@
 // A field is a capability in the results of a call, as in answer.Field(). [Promise] combines the three workarounds for fields.
 //
 // All but the last need private fields of go-capnp, which private.go lists. With any other version of go-capnp they are off: see version.go.
+//
+// # Remaining pitfalls
+//
+// docs/interop.md has the common ones. These are rarer:
+//   - After a, b := answer.Field(), answer.Field(), calls on both wait for the results, which are delayed by 100 ms or more. The
+//     workaround also pauses the process to read the stacks of all goroutines. Reading the field again after making a call on it is
+//     safe, but holds memory until the answer is released.
+//   - IsSame can be false for equal references to a third vat's object, even after Resolve.
+//   - Don't stream through a custom capnp.ClientHook. If a method's first call arrives that way, the method gets no flow control,
+//     and its calls can fail as overloaded.
 package capnpbugs

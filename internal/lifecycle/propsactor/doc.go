@@ -9,6 +9,18 @@
 // was raised. As the innermost receiver middleware, it runs the handlers of a stop. [Members] finds a vat's members by their
 // paths, and counts the messages that its stop drops.
 //
+// # Limits
+//
+// docs/protoactor.md has the common ones. These are rarer:
+//
+//   - protoactor never finishes the stop or restart of an actor that replaces its terminated children even after Stopping or Restarting.
+//   - If an operator stops the actor, and it exceeds StopTimeout, it leaves the tree and goes on with its mailbox. Close then doesn't wait
+//     for it, but reports its unfinished messages.
+//   - In a priority mailbox, the poison pill overtakes messages with less than the default priority, and the stop's error can miscount
+//     if ticks are among them. The error also counts the messages that a BoundedDropping mailbox has dropped earlier.
+//   - A goroutine's send to a descendant takes about a microsecond longer, because we check whether it is a tick. During the stop, each
+//     message takes about 10 µs longer. Middleware chains are built again for each spawn.
+//
 // # Assumptions
 //
 // The code relies on behavior that neither protoactor-go nor Go specifies. Check this list when the pinned commit or Go changes.

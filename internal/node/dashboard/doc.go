@@ -9,7 +9,8 @@
 // The server writes all HTML. A browser gets each page once, and then the changes as server-sent events, which
 // htmx puts in place. So the links and forms of a page also work without any script.
 //
-// An actor that its own node has published appears under that name: see published.go.
+// An actor that its own node has published appears under that name, also in other nodes' diagrams: see published.go. A method has
+// its name if a node has its schema.
 //
 // Identical running calls, such as a crowd's subscriptions, share one row with their count. A reference to a durable
 // object shows the grant that it leads through, and a search finds the grant's name. The view of durable objects lists
@@ -37,7 +38,11 @@
 // insightapi. In a cluster with more than 32 others, it asks only 32, because it has to connect to each of them. The page says how many are left out, and
 // searching for a member includes it. A member that was asked measures its sessions for 10 seconds. If it was asked about handoffs and has
 // fewer than 10,000 calls a second, it also taps all messages. Before it is asked, a node that serves no page records only the outcomes of
-// the handoffs that it receives or hosts. An answer has at most 256 entries in each list, and 20 chains.
+// the handoffs that it receives or hosts. An answer has at most 256 entries in each list, and 20 chains. So to see all holders of an object,
+// open the dashboard of its node. Other members' records appear a moment after the page was opened.
+//
+// With hundreds of handoffs a second, a node records only a sample. It always counts those that it receives, and keeps the slow and
+// failed ones.
 //
 // # Safety
 //
