@@ -40,9 +40,9 @@ var senders = []struct {
 	{"two relays", behindFront("front")}, {"proxy", behindFront("behind")}, {"the host itself", firstHost},
 }
 
-// upload has 32 senders write three items as the host fails. Each then waits for another time, up to 16 seconds, and
-// finishes its stream with last, which returns how many items it has added.
-func (w *world) upload(open func() twoparty.Upload, fail func(), last func(u twoparty.Upload, sender int) int) {
+// upload has 32 senders write three items as the host fails. Each then waits for another time, up to 16 seconds, and calls done. Every
+// second one first writes a fourth item. A sender gives up at its first error, which the reference reports only once.
+func (w *world) upload(open func() twoparty.Upload, fail func()) {
 	var all [32]twoparty.Upload
 	for i := range all {
 		all[i] = open()
@@ -52,13 +52,16 @@ func (w *world) upload(open func() twoparty.Upload, fail func(), last func(u two
 	var uploads sync.WaitGroup
 	var holes atomic.Int32
 	for i, u := range all {
+		write := func(n int) bool { return u.Write(w.Context(), item(i, n)) == nil }
 		uploads.Go(func() {
-			for n := 1; n <= 3; n++ {
-				_ = u.Write(w.Context(), item(i, n)) // Done has to fail, too.
+			if !write(1) || !write(2) || !write(3) {
+				return
 			}
 			time.Sleep(time.Duration(i) * 500 * time.Millisecond)
-			added := last(u, i)
-			if _, err := u.Done(w.Context()); err == nil && w.storedBy(i) != 3+added {
+			if i%2 == 1 && !write(4) {
+				return
+			}
+			if _, err := u.Done(w.Context()); err == nil && w.storedBy(i) != 3+i%2 {
 				holes.Add(1)
 			}
 		})
@@ -80,14 +83,7 @@ func TestNoHoles(t *testing.T) {
 			}
 			t.Run(f.name+", "+s.name, func(t *testing.T) {
 				longtests.Half(t, i, k)
-				simulate(t, f.kind, func(w *world, host string) {
-					w.upload(s.sender(w, host), func() { f.fail(w, host) }, func(u twoparty.Upload, sender int) int {
-						if sender%2 == 1 && u.Write(w.Context(), item(sender, 4)) != nil {
-							return w.storedBy(sender) - 3 // The sender has got the error, so its next call is no part of the stream.
-						}
-						return sender % 2
-					})
-				})
+				simulate(t, f.kind, func(w *world, host string) { w.upload(s.sender(w, host), func() { f.fail(w, host) }) })
 			})
 		}
 	}
@@ -111,24 +107,27 @@ func TestOthersDontWait(t *testing.T) {
 		for k, s := range senders[:2] {
 			t.Run(f.name+", "+s.name, func(t *testing.T) {
 				longtests.Half(t, i, k)
-				simulate(t, f.kind, func(w *world, host string) { w.wantOthersServed(s.sender(w, host), host, f.fail) })
+				simulate(t, f.kind, func(w *world, host string) {
+					w.wantOthersServed(s.sender(w, host), host, func() { f.fail(w, host) }, func(u twoparty.Upload) { w.awaitNextHost(u, host) })
+				})
 			})
 		}
 	}
 }
 
-func (w *world) wantOthersServed(open func() twoparty.Upload, host string, fail func(*world, string)) {
+// wantOthersServed has 40 streams write an item to the host as it fails, and more items once move has returned.
+func (w *world) wantOthersServed(open func() twoparty.Upload, host string, fail func(), move func(other twoparty.Upload)) {
 	ctx, other, waiting := w.Context(), open(), make([]twoparty.Upload, 40)
 	for i := range waiting {
 		waiting[i] = open()
 		fixture.Must(waiting[i].Done(ctx))
 	}
 	fixture.Must(other.Done(ctx))
-	fail(w, host)
+	fail()
 	for i, u := range waiting {
 		fixture.Check(w.T, u.Write(ctx, item(1+i, 1)))
 	}
-	w.awaitNextHost(other, host)
+	move(other)
 	done := vat.Start(ctx, func(ctx context.Context) error { _, err := waiting[0].Done(ctx); return err })
 	var writers sync.WaitGroup
 	defer writers.Wait()
@@ -138,7 +137,8 @@ func (w *world) wantOthersServed(open func() twoparty.Upload, host string, fail 
 			}
 		})
 	}
-	time.Sleep(10 * time.Millisecond)
+	w.awaitNextHost(other, host)
+	time.Sleep(100 * time.Millisecond)
 	began := time.Now()
 	for n := 1; n < 5; n++ {
 		fixture.Check(w.T, other.Write(vat.OneWay(ctx), item(0, n)))
@@ -152,12 +152,25 @@ func (w *world) wantOthersServed(open func() twoparty.Upload, host string, fail 
 	}
 }
 
+// standbyOnly serves the log at a, until a test publishes it at b.
+func standbyOnly(w *world) {
+	w.publish("a", vatwork.AsStandby())
+	w.open = func(at vatwork.Finder) twoparty.Upload { return vatwork.Find[twoparty.Upload](at, "log") }
+}
+
+// TestOthersDontWaitForEarlyItems is like TestOthersDontWait, for items that are written in the second that Find takes to leave a host.
+func TestOthersDontWaitForEarlyItems(t *testing.T) {
+	simulate(t, standbyOnly, func(w *world, host string) {
+		w.wantOthersServed(member(w, host), host, func() { losePower(w, host) }, func(twoparty.Upload) {
+			w.publish("b", vatwork.InGroup())
+			time.Sleep(500 * time.Millisecond)
+		})
+	})
+}
+
 // TestStreamGoesOnAfterLateAnswers cuts a sender off from a healthy host for a moment, just as the name gets a better one.
 func TestStreamGoesOnAfterLateAnswers(t *testing.T) {
-	simulate(t, func(w *world) {
-		w.publish("a", vatwork.AsStandby())
-		w.open = func(at vatwork.Finder) twoparty.Upload { return vatwork.Find[twoparty.Upload](at, "log") }
-	}, func(w *world, _ string) {
+	simulate(t, standbyOnly, func(w *world, _ string) {
 		u := w.open(w.front)
 		fixture.Must(u.Done(w.Context()))
 		w.PartitionOneWay("front", "a")

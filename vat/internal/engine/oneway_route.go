@@ -102,6 +102,11 @@ func (o *outbox) isCurrent(e *Engine) bool { return o.validFor.Load() == e.relay
 // NoteRelayChange is called in a turn that may change where a relay leads.
 func (e *Engine) NoteRelayChange() { e.relayChanges.Add(1) }
 
+// DivertStreams is flow.Lanes.Divert.
+func (e *Engine) DivertStreams(promise *graph.Reference, queueOf func(stream uint32) graph.Destination) {
+	e.lanes.Divert(promise, queueOf)
+}
+
 // seal closes the open parcel of r, because a message that joined it would overtake a call that was just queued. It must
 // be called after the call is in the loop's queue: until then, another goroutine can open a parcel ahead of the call.
 func (r *Ref) seal() {
