@@ -29,6 +29,7 @@ import (
 //   - After a failed stream, a client gets a working reference by releasing its own and asking for it again. It has to
 //     reconnect only if a proxying node lacks the schema. A node remembers the latest 4,096 failed streams.
 //   - The items that go-capnp's client cancels still run.
+//   - An object of a client that uses a node's control socket gets the items as ordinary calls.
 func (v *Vat) ServeTwoParty(l net.Listener) error { return v.ServeTwoPartyWith(l, TwoPartyOptions{}) }
 
 // TwoPartyOptions apply to the peers of one listener: see [Vat.ServeTwoPartyWith].
