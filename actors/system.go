@@ -8,6 +8,8 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/asynkron/protoactor-go/eventstream"
+
+	"github.com/vatwork/vatwork/internal/syncutil"
 )
 
 // NewSystem makes an actor system that logs to logger. It takes about 4 ms, so make one for
@@ -63,6 +65,9 @@ func (h systemLog) Handle(ctx context.Context, r slog.Record) error {
 	case "[ACTOR] Recovering": // logged by the function that has recovered, so the stack is still that of the panic
 		r = r.Clone()
 		r.Level, r.Message = slog.LevelError, "actor panicked"
+		if site := syncutil.PanicSite(); site != "" { // Otherwise, the actor escalates the failure of a child.
+			r.AddAttrs(slog.String("at", site))
+		}
 		r.AddAttrs(slog.String("stack", string(debug.Stack())))
 	}
 	if !h.Handler.Enabled(ctx, r.Level) {

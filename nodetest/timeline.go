@@ -196,7 +196,7 @@ func (p panicWatcher) count(r slog.Record) {
 	}
 	var details []string
 	for a := range r.Attrs {
-		if a.Key == "stack" { // Only the log's count of repeats follows.
+		if a.Key == "at" || a.Key == "stack" { // They follow the reason: see syncutil.PanicAttrs.
 			break
 		}
 		details = append(details, a.String())

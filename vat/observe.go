@@ -1,7 +1,6 @@
 package vat
 
 import (
-	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/peers"
@@ -143,7 +143,7 @@ func (v *Vat) observeEntries(all []*Observer) {
 func (v *Vat) reportEntry(o *Observer, e EntryEvent) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			v.local.Repeats.Error("Observer.Entry panicked", "panic", reason, "stack", string(debug.Stack()))
+			v.local.Repeats.Error("Observer.Entry panicked", syncutil.PanicAttrs(reason)...)
 		}
 	}()
 	o.Entry(e)
