@@ -20,10 +20,15 @@ import (
 // Check reports the errors from Start that can be detected in advance: it validates the settings, the files they name
 // and the data directory, and briefly listens on each address. It creates nothing and contacts no one. If a node is
 // already using the data directory, its addresses may be in use. Warnings about the settings go to Logger.
+//
+// It also rejects an address in Join that no member can have, which Start only logs.
 func (c Config) Check() error {
 	cfg, lists, err := c.complete()
 	if err != nil {
 		return c.explain(err)
+	}
+	if err := cfg.checkJoinable(); err != nil {
+		return cfg.explain(err)
 	}
 	folder, isRunning, err := datadir.Check(cfg.Data, cfg.LooseModes)
 	if err == nil && !isRunning {
@@ -36,6 +41,17 @@ func (c Config) Check() error {
 	err = n.tryAddresses(lists, isRunning)
 	n.folder = nil // It has no lock to release.
 	return errors.Join(cfg.explain(err), n.tearDown())
+}
+
+// checkJoinable reports the addresses in Join that no member can have. A node starts despite them, because the others may work.
+func (c *Config) checkJoinable() error {
+	var found []error
+	for _, address := range c.Join {
+		if err := osutil.CheckJoinable(address); err != nil {
+			found = append(found, setting.Errorf("{Join} %w", err))
+		}
+	}
+	return setting.Join(found...)
 }
 
 // tryAddresses opens the same addresses as start, and in the same order.

@@ -118,3 +118,33 @@ func TestCheckCreatesNothing(t *testing.T) {
 		t.Errorf("the socket of the node is still there: %v", err)
 	}
 }
+
+// TestUnjoinableAddresses expects that Check rejects the addresses that no member can have, and that a node still starts with one.
+func TestUnjoinableAddresses(t *testing.T) {
+	log := new(fixture.Log)
+	cfg := Config{Name: "a", Data: fixture.DataDir(t), Open: true, Logger: slog.New(slog.NewTextHandler(log, nil))}
+	for _, address := range []string{
+		"tcp!127.0.0.1:7946", "127.0.0.1:0", "localhost:00", " 127.0.0.1:7946", "bob@localhost:7946", "localhost/a:7946", "127.0.0.256:7946",
+		"127.0.0.1.1:7946", "a..b:7946", "-a:7946", "*:7946", "$SEED:7946", "224.0.0.1:7946", "[ff02::1]:7946", "255.255.255.255:7946",
+		strings.Repeat("a", 64) + ":7946", strings.Repeat("a.", 130) + "a:7946",
+	} {
+		cfg.Join = []string{"127.0.0.1:7946", address}
+		if e, ok := errors.AsType[*ConfigError](cfg.Check()); !ok || !strings.Contains(e.Error(), address) || cfg.Validate() != nil {
+			t.Errorf("%s: Check() = %v and Validate() = %v, want only the first to name it", address, e, cfg.Validate())
+		}
+	}
+	cfg.Join = []string{"localhost:7946", "[::1]:7946", "[fe80::1%eth0]:7946", "node-0.vat_work.svc.invalid.:7946", "3f2a1b:07946", "0.0.0.0:7946"}
+	if err := cfg.Check(); err != nil {
+		t.Errorf("Check() = %v for addresses that may lead to members", err)
+	}
+
+	cfg.Join = []string{"127.0.0.1:0"}
+	node, err := Start(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	if !strings.Contains(log.String(), "an address can never be joined") {
+		t.Errorf("the log has no warning:\n%s", log)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -124,6 +125,11 @@ func (s *Settings) load(environment []string) (vatwork.Config, error) {
 	}
 	if wrongLevel != nil {
 		wrong = append(wrong, fmt.Errorf("--log-level %q: want debug, info, warn or error", s.logLevel))
+	}
+	for _, address := range cfg.Join { // Config.Check finds these, too, but its errors don't count as wrong usage.
+		if err := osutil.CheckJoinable(address); s.Check && err != nil {
+			wrong = append(wrong, fmt.Errorf("--join %w", err))
+		}
 	}
 	if err := errors.Join(errors.Join(wrong...), cfg.Validate(), s.checkFile()); err != nil {
 		return vatwork.Config{}, err

@@ -118,6 +118,7 @@ func TestWrongCommandLines(t *testing.T) {
 		{"URL of another scheme", []string{"call", "http://127.0.0.1:4711/", "greet"}, "give tcp:127.0.0.1:4711"},
 		{"address from a log", []string{"call", "tcp!127.0.0.1:4711", "greet"}, "give tcp:127.0.0.1:4711"},
 		{"capitals", []string{"call", "TCP:127.0.0.1:4711", "greet"}, "give tcp:127.0.0.1:4711"},
+		{"address for calls", []string{"run", "--name", "x", "--data", "x", "--join", "tcp!127.0.0.1:7946", "--check"}, "vatnode id --json prints"},
 		{"two-party without an object", []string{"run", "--name", "x", "--data", "x", "--two-party", ":4711"}, "want ADDRESS=OBJECT"},
 		{"two-party without a port", []string{"run", "--name", "x", "--data", "x", "--two-party", "localhost=a"}, "a host and a port"},
 		{"two-party with an invalid name", []string{"run", "--name", "x", "--data", "x", "--two-party", "127.0.0.1:0=a\nb"}, "not printable"},
