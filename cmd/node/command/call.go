@@ -1,12 +1,15 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/internal/schema/schematext"
 )
 
@@ -98,6 +101,9 @@ func parseSteps(args []string) ([]step, error) {
 			if !s.isSame && all[len(all)-1].params == "-" {
 				return nil, fmt.Errorf("%s after -: there are results for each line; only + can follow", args[i])
 			}
+			if strings.IndexAny(args[i], "0123456789/") == 1 && i+1 == len(args) { // .5 and ./file are no fields.
+				return nil, notOneArgument(all[len(all)-1].method, args[i], nil)
+			}
 			if i++; i == len(args) {
 				return nil, fmt.Errorf("the method after %s is missing", args[i-1])
 			}
@@ -108,9 +114,46 @@ func parseSteps(args []string) ([]step, error) {
 			s.params = args[i]
 		}
 		if i+1 < len(args) && !begins(args[i+1]) {
-			return nil, fmt.Errorf("unexpected argument %q: give the parameters of %s as one argument, such as '{\"name\": \"world\"}'", args[i+1], s.method)
+			return nil, notOneArgument(s.method, args[i+1], args[i:])
 		}
 		all = append(all, s)
 	}
 	return all, nil
+}
+
+// notOneArgument returns the error for an unexpected argument after a method. words are the method's parameters and further steps.
+func notOneArgument(method, unexpected string, words []string) error {
+	if end := slices.IndexFunc(words, begins); end >= 0 {
+		words = words[:end]
+	}
+	return fmt.Errorf("unexpected argument %q: give the parameters of %s as one argument in JSON, such as %s (vatnode describe lists them)",
+		unexpected, method, exampleFor(words))
+}
+
+// exampleFor returns the argument that words probably stand for. Errors of the command line come before the schema is known.
+func exampleFor(words []string) string {
+	return dynamic.QuoteForShell(cmp.Or(dynamic.GuessParams(strings.Join(words, " ")), `{"name": "world"}`))
+}
+
+// explainFlagAsParameter adds the JSON to write to err, the error for an unknown flag, if the flag follows the method of a call.
+func explainFlagAsParameter(cmd *cobra.Command, args []string, err error) error {
+	if cmd.Name() != "call" || cmd.Flags().NArg() < 2 {
+		return err
+	}
+	var words []string // the unknown flags, with their values
+	for i, arg := range args {
+		name, _, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+		if !strings.HasPrefix(arg, "-") || name == "" || findFlag(cmd, name) != nil {
+			continue
+		}
+		switch {
+		case hasValue:
+			words = append(words, arg)
+		case i+1 < len(args) && !strings.HasPrefix(args[i+1], "--") && !begins(args[i+1]):
+			words = append(words, arg, args[i+1])
+		default:
+			words = append(words, arg, "true")
+		}
+	}
+	return fmt.Errorf("%w; the parameters of a method are one argument in JSON, such as %s", err, exampleFor(words))
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -29,7 +30,9 @@ type sentCall struct {
 func (x *caller) callAll(whole context.Context, on target, steps []step) error {
 	x.schemas.ReadableData = x.isWatching // Only a person uses --watch.
 	ctx := whole                          // Callbacks, and parameters from standard input, can arrive at any time.
-	if !x.isWatching && !slices.ContainsFunc(steps, func(s step) bool { return s.params == "-" }) {
+	readsInput := slices.ContainsFunc(steps, func(s step) bool { return s.params == "-" })
+	x.schemas.QuotesExamples = !readsInput
+	if !x.isWatching && !readsInput {
 		var cancel context.CancelFunc
 		ctx, cancel = x.bounded(whole)
 		defer cancel()
@@ -145,6 +148,11 @@ func (x *caller) method(ctx context.Context, on *target, name string) (m dynamic
 	// An object can have more interfaces than its vat reports, or than the type of a result says.
 	if more, err := schemas.Method(x.ofFile, name); err == nil {
 		return more, nil
+	}
+	if at := strings.IndexAny(name, "({ =:"); at > 0 { // as in add(5)
+		if meant, unknown := schemas.Method(on.interfaces, name[:at]); unknown == nil {
+			return m, fmt.Errorf("%w; give the parameters as a separate argument, as in: %s %s", err, name[:at], schemas.Example(meant, name[at:]))
+		}
 	}
 	return m, err
 }

@@ -34,12 +34,18 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	err := root.ExecuteContext(ctx)
-	if err == nil {
-		return exitOK
+	say := func(err error) { fmt.Fprintln(stderr, "vatnode:", visible(hideSecrets(err.Error(), args))) }
+	cmd, err := root.ExecuteContextC(ctx)
+	if err != nil {
+		say(explainCommand(cmd, args, err))
+		return exitCodeOf(err)
 	}
-	fmt.Fprintln(stderr, "vatnode:", visible(hideSecrets(err.Error(), args)))
-	return exitCodeOf(err)
+	if cmd.HasSubCommands() { // It has printed its help or the version.
+		if err := mistypedCommand(root, args); err != nil {
+			say(err)
+		}
+	}
+	return exitOK
 }
 
 // newRoot returns the command vatnode with all its subcommands.

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -28,19 +29,25 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	return fmt.Errorf("unknown command %q%s (%s --help lists all commands)", args[0], nearest(cmd, "", args[0]), cmd.CommandPath())
+	hint := cmp.Or(nestedCommands(cmd, args[0]), nearest(cmd, "", args[0]))
+	return fmt.Errorf("unknown command %q%s (%s --help lists all commands)", args[0], hint, cmd.CommandPath())
 }
 
 // group makes cmd a command that has only subcommands, and fails without one.
 func group(cmd *cobra.Command) {
 	cmd.Args = unknownCommand
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		var names []string
-		for _, c := range cmd.Commands() {
-			names = append(names, c.Name())
-		}
-		return fmt.Errorf("a command is missing: %s %s (%s --help explains them)", cmd.CommandPath(), strings.Join(names, " or "), cmd.CommandPath())
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return missingCommand(cmd) }
+}
+
+func missingCommand(cmd *cobra.Command) error {
+	if !cmd.HasParent() {
+		return fmt.Errorf("a command is missing (%s --help lists all commands)", cmd.Name())
 	}
+	var names []string
+	for _, c := range cmd.Commands() {
+		names = append(names, c.Name())
+	}
+	return fmt.Errorf("a command is missing: %s %s (%s --help explains them)", cmd.CommandPath(), strings.Join(names, " or "), cmd.CommandPath())
 }
 
 // mendHelp makes the command help fail for an unknown command. Cobra's version prints the help of another command, and
@@ -85,7 +92,10 @@ func explainFlag(cmd *cobra.Command, err error) error {
 // nearest returns a question that suggests subcommands of cmd with names like typed, or "".
 func nearest(cmd *cobra.Command, prefix, typed string) string {
 	cmd.SuggestionsMinimumDistance = 2
-	like := cmd.SuggestionsFor(typed)
+	return didYouMean(prefix, cmd.SuggestionsFor(typed))
+}
+
+func didYouMean(prefix string, like []string) string {
 	if len(like) == 0 {
 		return ""
 	}
