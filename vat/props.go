@@ -16,6 +16,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/propsactor"
 	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/transport"
@@ -185,7 +186,7 @@ func (p *propsParent) construct(_ context.Context, self Actor) (_ *propsParent, 
 	p.host = self.scope.Host()
 	p.actor, p.pid, err = propsactor.Spawn(propsactor.Config{
 		System: v.system, Members: &v.props.members, Parent: actor.NewPID(v.root.Address, v.root.Id+"/"+self.Name()), ID: p.id,
-		Logger: v.log, Stopping: v.Context(),
+		Logger: v.log, Stopping: v.Context(), GaveUp: parts.Of(v).GivenUp.Add,
 		Panicked: func(name string, reason any) {
 			v.observers.reportPanic(PanicEvent{Object: name, Method: receiveMethod, Reason: reason, At: time.Now()})
 		},

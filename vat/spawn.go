@@ -14,6 +14,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -288,6 +289,9 @@ func (o *owner) Stopped(err error) {
 		o.vat.local.Repeats.Error("object stopped", "object", o.host.Name(), "err", err)
 	}
 }
+
+// GaveUp remembers why the actor leaves the tree. Package actors calls it.
+func (o *owner) GaveUp(why string) { parts.Of(o.vat).GivenUp.Add(o.host.Name(), why) }
 
 // Escalated implements actors.Owner: the failure of the object ends the vat.
 func (o *owner) Escalated(err error) {

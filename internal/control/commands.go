@@ -29,6 +29,7 @@ import (
 // Commands answers the commands on the control socket of a node.
 type Commands struct {
 	Name    string // of the node
+	Cluster string // its name; may be empty
 	Started time.Time
 	Vat     *vat.Vat
 	Names   *names.Registry
@@ -50,7 +51,8 @@ type Commands struct {
 // A stopping node still serves the commands that inspect it, and cancel. A cancel can unblock the stop, so the stop has to
 // wait for its reply.
 func init() {
-	stop.Declare(stop.Background, ControlMethods(nil, nil), "status", "directory", "members", "tree", "subtree", "calls", "waiting", "health", "trace")
+	stop.Declare(stop.Background, ControlMethods(nil, nil), "status", "directory", "members", "tree", "subtree", "calls", "waiting", "health", "trace",
+		"whyNoActor", "givenUp")
 	stop.Declare(stop.Background, TracerMethods(nil, nil), "next")
 	stop.Declare(stop.Incidental, ControlMethods(nil, nil), "cancel")
 }
@@ -64,7 +66,7 @@ func (c *Commands) Client() capnp.Client {
 func (c *Commands) Status(context.Context) (Status, error) {
 	return Status{
 		ID: string(c.Vat.ID()), Name: c.Name, Addresses: c.Vat.Addrs(), Gossip: c.Member.Cluster().GossipAddr(),
-		Started: c.Started.UnixNano(), Process: uint32(os.Getpid()),
+		Started: c.Started.UnixNano(), Process: uint32(os.Getpid()), Cluster: c.Cluster,
 	}, nil
 }
 

@@ -62,7 +62,8 @@ interface Control {
   # Prepares a benchmark with this node as the recipient. The others are members, by name.
 
   subtree @16 (id :Text, width :UInt32) -> (found :Bool, json :Text);
-  # Part of the actor tree, as vat.Node in JSON: see vat.Vat.Subtree.
+  # Part of the actor tree, as vat.Node in JSON: see vat.Vat.Subtree. Here and in restart and stop, an id that no actor
+  # has can be a name under which this node has published one of its actors.
 
   calls @17 (limit :UInt32, withInternal :Bool) -> (json :Text, more :UInt32);
   # The calls that run in the node, as a list of vat.RunningCall in JSON.
@@ -81,11 +82,24 @@ interface Control {
 
   trace @22 () -> (tracer :Tracer);
   # Records the messages of the node's program, until the tracer is released.
+
+  whyNoActor @23 (name :Text) -> (why :Text);
+  # Says why subtree, restart and stop find no actor for a name. Empty: the node knows nothing of the name.
+
+  givenUp @24 () -> (actors :List(FailedActor), forgotten :UInt64);
+  # The latest actors that have failed and won't restart, oldest first, and the number of older ones.
 }
 
 interface Tracer {
   next @0 () -> (json :Text);
   # Returns the oldest messages that it hasn't returned yet, as a TraceBatch in JSON. If there are none, it waits briefly.
+}
+
+struct FailedActor {
+  id @0 :Text;
+  why @1 :Text;
+  at @2 :Int64;               # in nanoseconds since 1970
+  isReplaced @3 :Bool;        # another actor has the id now
 }
 
 struct Waiting {
@@ -101,6 +115,7 @@ struct Status {
   gossip @3 :Text;
   started @4 :Int64;          # in nanoseconds since 1970
   process @5 :UInt32;
+  cluster @6 :Text;           # empty if it has no name
 }
 
 struct Member {

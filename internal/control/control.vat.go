@@ -168,7 +168,8 @@ func (x Control) HandoffBenchmark(ctx context.Context, introducer string, host s
 	return run
 }
 
-// Part of the actor tree, as vat.Node in JSON: see vat.Vat.Subtree.
+// Part of the actor tree, as vat.Node in JSON: see vat.Vat.Subtree. Here and in restart and stop, an id that no actor
+// has can be a name under which this node has published one of its actors.
 func (x Control) Subtree(ctx context.Context, id string, width uint32) (found bool, json string, err error) {
 	c := ref.Begin(ctx, x.Ref, &control_subtree, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, len(id))
 	p := c.Params()
@@ -237,6 +238,23 @@ func (x Control) Trace(ctx context.Context) (tracer Tracer) {
 	return tracer
 }
 
+// Says why subtree, restart and stop find no actor for a name. Empty: the node knows nothing of the name.
+func (x Control) WhyNoActor(ctx context.Context, name string) (why string, err error) {
+	c := ref.Begin(ctx, x.Ref, &control_whyNoActor, capnp.ObjectSize{PointerCount: 1}, len(name))
+	c.Params().SetText(0, name)
+	r := c.Wait()
+	defer c.End()
+	return r.Text(0), r.Err()
+}
+
+// The latest actors that have failed and won't restart, oldest first, and the number of older ones.
+func (x Control) GivenUp(ctx context.Context) (actors []FailedActor, forgotten uint64, err error) {
+	c := ref.Begin(ctx, x.Ref, &control_givenUp, capnp.ObjectSize{}, 0)
+	r := c.Wait()
+	defer c.End()
+	return ref.Structs[FailedActor](r, 0), r.Uint64(0), r.Err()
+}
+
 // ControlServer has the methods of an object.
 type ControlServer interface {
 	Status(ctx context.Context) (status Status, err error)
@@ -275,7 +293,8 @@ type ControlServer interface {
 	Waiting(ctx context.Context) (names []Waiting, err error)
 	// Prepares a benchmark with this node as the recipient. The others are members, by name.
 	HandoffBenchmark(ctx context.Context, introducer string, host string) (run benchmark.Run, err error)
-	// Part of the actor tree, as vat.Node in JSON: see vat.Vat.Subtree.
+	// Part of the actor tree, as vat.Node in JSON: see vat.Vat.Subtree. Here and in restart and stop, an id that no actor
+	// has can be a name under which this node has published one of its actors.
 	Subtree(ctx context.Context, id string, width uint32) (found bool, json string, err error)
 	// The calls that run in the node, as a list of vat.RunningCall in JSON.
 	Calls(ctx context.Context, limit uint32, withInternal bool) (json string, more uint32, err error)
@@ -289,6 +308,10 @@ type ControlServer interface {
 	ForgetOwner(ctx context.Context, kind string) (found bool, name string, id string, err error)
 	// Records the messages of the node's program, until the tracer is released.
 	Trace(ctx context.Context) (tracer Tracer, err error)
+	// Says why subtree, restart and stop find no actor for a name. Empty: the node knows nothing of the name.
+	WhyNoActor(ctx context.Context, name string) (why string, err error)
+	// The latest actors that have failed and won't restart, oldest first, and the number of older ones.
+	GivenUp(ctx context.Context) (actors []FailedActor, forgotten uint64, err error)
 }
 
 // NewControl returns a reference to a new object, which runs its calls one at a time.
@@ -590,6 +613,30 @@ func ControlMethods(all []ref.Method, s ControlServer) []ref.Method {
 			r.SetRef(0, tracer.Ref)
 			return r.Err()
 		}),
+		ref.Handle(&control_whyNoActor, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			name := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			why, err := s.WhyNoActor(ctx, name)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(why))
+			r.SetText(0, why)
+			return r.Err()
+		}),
+		ref.Handle(&control_givenUp, func(ctx context.Context, c *ref.Incoming) error {
+			actors, forgotten, err := s.GivenUp(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8, PointerCount: 1}, 0)
+			ref.SetStructs(r, 0, actors)
+			r.SetUint64(0, forgotten)
+			return r.Err()
+		}),
 	)
 }
 
@@ -640,6 +687,33 @@ func TracerMethods(all []ref.Method, s TracerServer) []ref.Method {
 	)
 }
 
+type FailedActor struct {
+	ID  string
+	Why string
+	// in nanoseconds since 1970
+	At int64
+	// another actor has the id now
+	IsReplaced bool
+}
+
+func (*FailedActor) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 16, PointerCount: 2}
+}
+
+func (x *FailedActor) ReadCapnp(r ref.Reader) {
+	x.ID = r.Text(0)
+	x.Why = r.Text(1)
+	x.At = r.Int64(0)
+	x.IsReplaced = r.Bool(64)
+}
+
+func (x *FailedActor) WriteCapnp(w ref.Writer) {
+	w.SetText(0, x.ID)
+	w.SetText(1, x.Why)
+	w.SetInt64(0, x.At)
+	w.SetBool(64, x.IsReplaced)
+}
+
 type Waiting struct {
 	Name  string
 	Calls uint32
@@ -669,9 +743,11 @@ type Status struct {
 	// in nanoseconds since 1970
 	Started int64
 	Process uint32
+	// empty if it has no name
+	Cluster string
 }
 
-func (*Status) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16, PointerCount: 4} }
+func (*Status) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16, PointerCount: 5} }
 
 func (x *Status) ReadCapnp(r ref.Reader) {
 	x.ID = r.Text(0)
@@ -680,6 +756,7 @@ func (x *Status) ReadCapnp(r ref.Reader) {
 	x.Gossip = r.Text(3)
 	x.Started = r.Int64(0)
 	x.Process = r.Uint32(8)
+	x.Cluster = r.Text(4)
 }
 
 func (x *Status) WriteCapnp(w ref.Writer) {
@@ -689,6 +766,7 @@ func (x *Status) WriteCapnp(w ref.Writer) {
 	w.SetText(3, x.Gossip)
 	w.SetInt64(0, x.Started)
 	w.SetUint32(8, x.Process)
+	w.SetText(4, x.Cluster)
 }
 
 type Member struct {
@@ -743,6 +821,8 @@ var (
 	control_stop             = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 20, InterfaceName: "control.capnp:Control", MethodName: "stop"}
 	control_forgetOwner      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 21, InterfaceName: "control.capnp:Control", MethodName: "forgetOwner"}
 	control_trace            = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 22, InterfaceName: "control.capnp:Control", MethodName: "trace"}
+	control_whyNoActor       = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 23, InterfaceName: "control.capnp:Control", MethodName: "whyNoActor"}
+	control_givenUp          = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 24, InterfaceName: "control.capnp:Control", MethodName: "givenUp"}
 	tracer_next              = capnp.Method{InterfaceID: 0xbf7596e5d5dd04cd, MethodID: 0, InterfaceName: "control.capnp:Tracer", MethodName: "next"}
 )
 
@@ -754,43 +834,47 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNq8Wn1wFFW2v6d7QpNAMul0EvKBDF+KRPlIMA/Ie9YMUR/CI0oHXiGv4Pk6M00ykMyE7g4J1IsxCkpckVIXFtaPDa6oyS6rsKvCLiKogKJYRtQtrM0qW4Li
-FrulJa6wtc7Wvd33zp1kJpNWa/9KZvrc3/2d3z33nHNvz8zdWQFPefbfFCSon2WMiFnqlsh/jPqyB8FIJChdWYZyIXOZMjVrNhJi21fem5e537sVyTli3BCB
-UpmzT2nJkhCatTbreIYyIUdCKDZbWhfuWbT7JJILASEPflqeMxGQJ/bQ5NbH3tyw9a/2kwzAj1pyygCBMjXHjyB2VXv3+LZGZSs3dD1+7ok9O/bTh/tPPX2Z
-H3oypwIPXYuHfpt/ZtKWdx+8i3sse/Pw46ME+cO88/t3fr7g70gtBIFa9HlLsEWm91kEsflWb6indE0fN/f7GMETO/6jR8btKFFe4ecuziVDT3ox+F7phPFq
-7L6TvMHK3CpsIOf6EbwcuLTxzaVV3WohsOdnc6vx8+W5rQhi/Zuv7pjw0wm/QLzFbpnw78/F7PoPXPOWuf/FfRy7HrkEs9vxRPTAqOAHB/jJL8hEmV0yZhe7
-86Wvlu1TLzvg9oLkEXZnicH/9Yb+tH/fmbsdBAEb7M0j/k3Nw/RW3PPvu42Lozp5hIt5E7FBTx5GaDn3wcyRwc4HeA5zFbKwF4jBg62Tntr9v5u/4RHaFUKy
-XMEGuRk3t/b1XH6Y869TIUFToEV2FxySLnBPNikkJv67e4r0UO+Nn/CzvqEQWu0E9O23/tz12s9u6+Znzc4ntI4Qg76ZD577/W2z3uURVNsgIx8bPNWcM3HD
-+6c28gbb8gnvBcQgfGLKkoOnN9/DG5zOJxy2EIPjU36+OuvIxbt5gysKyBR9xKBn2xOhp+UPLyZsioKF2KC4gISubDTcb0jdvDQFtViAtsrtd7xTVbCRe9JV
-QKS5a/SMlpzetg940P4CwruTgPbccezwp7OPdfJrrhca2OB0AV7z/1reOW1HZUVCTO8t3IAN9EKMcLKuWb1mu7w1IWYrxxDP9hRiiAkPVHw+aUNZV4LF82MI
-i2ljsEXFa3sOn/76kU/4BZpbRCJvDzF4tcZ84UnlV4cSIA4UEX3Li7DFVbcU/TL7Ll9C6P3DNthbhHl+uvf2S5mHzjzOzzGvmNC8SAz+85uvOyun37CJR9hk
-G8wtxgbScuXJwqXVf+ER3igmbrQTg+Uf7TxxauXeBLWzS8juPUIM6orEyIquMd/yCGoJ8TOjBBvc0rFi/pyyUwlRsrOEBEENMbjyqxHvzfr82HNUCLJgK0tr
-scXOEpwh2qIrN4679vYXuWDQS0mGOHepIxbcec9mHrynlEi0spQspaf//bPbW14elN9Pl/Yqu0olhJTHSucrR/F/sZbV97b3XjdvP5ILWJ4szcLzlE7dHPvy
-3Bdn7CdOnhxLZDhJ5qk/P8X8yazCd5CaAxCfiDij9I3dp8hj8X/ZY7E/TXPErX+c99lz2FjgjPGMyoJxvcoRbDzrpbHLAEHs8jOz315ff/j1gdDEepOvV5k7
-jsTnOB+2fuCpBe3b/u3y7xBkIkHp921Q1vrGKO0+XOw++yJz3XWvTP01kr1i3BCBAuN/q7zhw3hHffOVC/i/2JHeq5vWPnrzfUgew1y+fjyR9gsfdvlgedfS
-4mPHD/EGm8aT4KocTxJIxNKNiNYozAhGI5YRbaR//dODWnOkWc0H4ArwhGputa6oiksqF1fHJZMLquKKyHJVxw0O5lJDC+pGxzItbIUj9f4llma1mP4avalO
-N9SRIMQ+vmb9pNyOnkNIzRVg3liIPX9jzlXwwswzSC0SYN4cgNEIyVDd4bBECH9RDnUQqw9bDS1104OeaNOMdZrVGjXWsL/US+KcRMbFHITpyEccZUqIA5Ww
-hai6wW9/XAygrhAzuE4DaGOh9AlVSFCOChLEmwmgvYNyQKhGgrJHkECg/UK8MVB2CWVIULYJEoisGQBa+5Uu8rRdkMDD6j3YdR11K2uFWiQoYUGCDFbMgdZs
-ZSUZqwoSjGDlGmhZVm4SFiJBuV6QQGKlGGjJVcqFCiQoVwoSjGRlFmg5VYqJR9mCBJmshAKtmAoQNS6CBFmsWAItisp5wE/7QYJRrBACLXhKH2DkoyDBaFbk
-gBYz5QAZuwckyGYFDGihUnZBHRKUnSBBDqtRQEuSsoUgd4IEXlaGgJYbpQXuQ4KyFiTIZSUGaCVRdDJ2OUggs+IBtEgoNYC1mgcS5LG6ADT/K5WE81SQQGE5
-H2huV64gyDJIkM/yOdC8rWRAGRLkSxIUsFQNNCXLF+qQIJ+VoJDlYKApVz5dgQT5pOQ3yU4LQEcT2WtmALzN4Uh9ALyWoesBiIXChh60ogaC9QHwNkRNKwCx
-1rDVEDK0VoRQAHx6W7PeGIAOQ9dCTWErAH5Db4xqoQD4G3St0WoIQIfe1hw1dfJV1LRuXRWAmKlbNbqlhZCkWVoAOlrtzR+AWIMWCUVXraoGPRJsaNKMNXia
-DrOlzubkC2qNjWYA/EEtEnRmNi3NsALgNa1ocwBiq6JGvW7d2oqkiG4EwGfh/BKAxQBse4Oze6M+8plt84xU29z5ZCs2ebHmNbQmk8GJKawMCVu5BK/VfWZL
-o2WqHtGDkAcQkrOrEFJHiqDmC+CsGuTGMysCyEWQhk2tbnox7LDpOEExebFPG8pZZuZo4ha+1q8PcrfacXeywGITchAsFgFy4zUEAf4yHS8q57CJ4S2A104T
-m1KugQ0Oo5EAo1NTYEhN4HL6Wt1skbAoo9n8N1UgpAZEUBcJAJCPGy55QQlC6o0iqIsFkAXIx6dIuaYOIXWRCOptAvhWRVsiIQAkACAQwyFGOaJFoqYejCIp
-EjJxxwGZaRzBnBpFF0LiDUuFTIXMbNxIRAYxibglKosvkXe1GY2kWyAGlODXiDTT06y43iZuou8XJXE4v433HYjU2nuIzE2pTK1FSL1aBPW6eMCU4yC6VgR1
-jpCQ3UGOLXovWvnIXmM33lYyGhA5jHtWOgYJTVVq6rgQsE3GBXlZkiDHftwsgrqUC3K1LB7k3ojWpDOVo+t0o9UIWwh0yt5rRBt18Mae3v7RjPsf93+MXfSm
-XhDGzU1MkkE0JodEdr2PaMGl8ZEq4hNkSMGAYdGsPtxYYwPpQvMsKuIsUsRNKho0+w9bDNJv0NLKR/tEhNTJIqgzBZBp6Eyrim8BaZ1mUXX8hq4NIz2wuUgG
-c8eQltvvJRODsqNquAycXoyuMU9hYpwCL0gqAgzJZXGn45IVd9cqMDC3ldzuRNN1a8zKXbfmDGOkhkZ33X3ZzTPl/n22PENy558zLFk36noFGZZLEZyDQ7JA
-dqsCg3IZyXRcskjmN1NQa4Y8j4gA8tKTcB3J9rkpWTTw/Ua0brUetNLTYGguI8IeliwiXKYVhjQgHtIVIXpq1CyNFuhkcTlZAF+zFo4fGjAd/qjgSQNrIvSd
-OLHSPoyJ7DrqosNwjsjpzmPMzGWg03FDpWwsLN5s3GmM3fUNfRpj6AMjP5289DqA3gawJogr/f8Tr/Ks9JeXcZ1uGGOFWoJIjLfj5DpjUKB60sw+sG2S3NJP
-1j7xu8doiYAc27exZ+H5aSf+4DTjw6bnup1y7lVYhuVULYk3VKyfqogrzR0mfa3hkNUAI5EAI4e4h6BTuQxMOo4FJsexIgnHsjjHxOo0rCMhm81tiib3Uska
-0wq+MR3vkFwdj05fY7gpbDH1cGu8IGLpyItnTVdZ2ayuWlR7FGtRObJlQwuaIKG3KWro6VadTeWuhbVv95IVvJL4ZuHvM1JO7+C4K3XOsB+k+WFYLpsf514z
-WfPjTgMG5LqJt8f9QE28A+Z2X5lWtDnZdZw7DRiKmzM9GZTsnsm19wzJ1UUTvciO6EaydodvgdeEI6F0xWwQnJs2hx9MHUl3O1mW7HayJH6bMyA98218siX1
-pGFkubpC1II6SwsprwcdI1fJ1R6V7PzP9+rEygA5/uZ0QKkXU6Am5tFU7yWX+gj+YgDVQ15L0jfkQF+Iy3IZEuQMyRvR26ykb0eWGl6MkdZx+/3tdIzDttgA
-LwaZ8KE3HFwWct/htncQDh8oqQRc5rc7VqxgmvvJimRhPjEe5gmBbb+/olVTam1YP4i2I/8yzUcYpKW6xEfe8GCmRYzpTrzPfiyC2s01xY9h+jtEUJ/EVAWb
-6q5ahNRuEdSDAsiimA8iQvIBHKu/EUE9LAB48sGDkPxSNULqfhHU1wSQM4R8yEBIPoK/PCiC+npCHk48k2uhkKGbpo5g4JHMXx81zXAztewgRUIPQQYSIANB
-R7MRDeqmOajLcDRaYnmx62klqvGRq3gsUT6TqB2r0SaCupGTqBPr9v8iqJs5iTbhJb5TBPV+TqIurNtmW0wq0S4M+agI6jNCynzmMy3NGo42XlNvXDWosjie
-1+he7FESz+sNXcdxY7uOVA8A9/sRqO6Yjw3+9T+toLyQ8yMSRt2TgnqVQxTFsxj9aQvQn7DIcgXJYj4y1E5jFAUojN/GSZJwkk84nXzt6u6NAokpkFK1n0MS
-SNZ+LkRIHS0CXp24omRVhkOEVqV/BgAA///8Iu1h
+eNq8Wn10FNd1f3dmxSAErEazkpBAWoTAGDlgkE1x1OTsIptgXMvRCHJsckyT0e4gLV7tLDOzSKIlaznYAdeYQ3xCTW1cklp2pH7Y0DqB1BBjO3b9QY6/cIOP
+Sawef+Ee2pITpxHtyfa8N/PevJV2tRo7p3+Bdu773d/7vfvuve/NrHy+IhpYNeeJaiSo/1s2I2er+1Jfqvj1CIKZSFAyFaby0qwepbpiDRJyB7d8p6r8eHA/
+kueKniECJRM8pmgVEkLXbKlYP0PRghJCuTXSjsTIzcNnkFwDCAXw0+3BRYACue8u7j/8ys79/+k8KQP86KlgCyBQEsEIgtwVu44sHEgq+7mhJ/DzQO6JBR89
+cP7Nxy/zQ+dUtuKhR/HQ34fGmve9ceAu7rFaWYUfl1Vi5HeqLhw/9MmG/0FqDQjUQpbrscWGyicQ5Nbbo/GR+Xe8zvmulquw7xf/4qHGB+uVZ3nfm52hc2QM
+flR62Xwud+8Z3uCw3IYNVGzw0+j47lc2tR1Ra4A9X1LVjp8fkvsR5M7vuTLb9FdNf4t4iw+qCP+GKszu/ImrXrWO//gYx+5CVT1m9+APjBMVsbdP8M6XK0SZ
+sSrMLnfnyd/ceky97II7C6IQdksUbPDN0fi/HT829m0XQcAGlxQyv4SC6d1+zx8Pm59WDPEIq0OLsMEFgpD58O2VM2ND9/McBkNkYZeHsMGB/ubHhv90z+94
+hJMhQnI7Magsu7H/9ZHLD3DzOx0iQVOtpYarT0kXuSc/C5GY+NqRpdJ3R294n/daXk1onSSgP3/13/c+/9e3HeG9dlQTWlCNDV5feeDDf73tmjd4hAOOwTpi
+8Fh67qKdZ9/czRucrSa89xKDxMtLNz59bs89vEFdDeFwhhi8uPRvts06/em3eYMtNcSFXIMNRr73g/jj8juf5m2KmpuwwWZi8I5s9t5nSkd4aWq6sAADqw9+
+67W26t3ck5dqiDR3zb46M3d04G0etKGW8D7teP3WC898tOaFIX7Nh2tNbFBXi9f8TzYPLX9wdWteTF+q3YkNhmsxwpnutHrVQXl/Xsxm5pGZXSQQTfe3ftK8
+s2VvnsWn8wiLvnnYovX5v3/m3G8fep9foME6EnkXicFzHdaPHlX+4VQexHgd0Xd7Hba44pZ5fzfnrnBe6H25nhhcqsM8Pzr6jfHyU2OP8D6G6gnN1fXY4Cu/
+++3Q6hXX380j/MwxGCQG0mbl0ZpN7f/BI5TPJ9M4SQw2/+rQy29uOZqndsd8snthPjboniembt9b+3se4cB8Ms91xOCW7O3rr2t5My9Kzs0nQbCPGCz5zYy3
+rvnkhSepEGTBDi/owhbn5uMMMWBs2d34hW/8mAuG4QUkQ3w4ns3FDt2zhwe/sIBIdHgBBn/+gYuVdw6kHuINVjWQ/PQBMZi99OR/fXDFEz/J298NhN7yBmyw
+5r+fezj+4ivPcs6HGkgkdrY+pt35Zw+O561gdSNRb7ABr+CZwPmzHxzM/HRSdVnXOKrMaZQQUsob1yur8P9ymW3f2TV67drjSK6mjtY2zsKO5i/bk/v1h5fG
+nCeOn7sbySJ8sZEswiOHfvnSqxvfRupcEDxHREplKPyGMkR87Wr8CEGu58JS6y+vqXkNG8NE49ULjymZMP7f9jCWvu86cf8v13785ETkMmxyoWlUWbIQs2la
+uB8Q5C7/cM3PB3ue+ZeJ0HgyypLmUeVcE0kzTWFsff9jG3Z9748u/zOCciQou5p3KnJzrdLQjOvyx5fKd1z77LJ/RHJQ9AwRKN9v/omSaMZ4evN6ZR/+X+70
+6JV92x++8V4k1zJ9zjeTKDjQjPV5etXeTXUvvHiKN1iymOyDs8QgkbJ1M6UlhatjRso2jST9N7IipqVTaXUeANcrLGvnlnZJm6e/3NTt6Ss3tXv6yQ1tnjxy
+XVv2etfBJlOL6WbuK1oiqcfXxpBkG2b2Vi1hJ1I9kY22ZmesSIfe162b6kwQcu9dNdhcmR05hdRKAdYugNxTN8y9An60cgyp8wRYex3AbIRkaM+6E0AI/7AK
+uiHXk7B7M90rYgGj7+odmt1vmHewf6kAZN4SGZdzEVagMNGAiSROFMnRqO36iPNnJ4AaF8u4fgloe6TIYhsSlDJRAq8lAtoBKeNCOxKUi4IEAu16vPZGGRNa
+kKCcFSQQWUsDtINRXiJPTwoSBFjXAk53go4oR4UuJCgjggRlrCUB2nkoh8nYA4IEM1jTAbS5UO4WbsLxKUggsYYCaOOgbBdakaDoggQzWbMAtClQNpMZdQgS
+lLNGAGjdV9YKWI3VggSzWMkHWtqVZeRpgyBBBSvnQMu2IhPkMkGC2axUAy3JyjjgsRdBgjmsDAMtt8oYdCNBOQcSzGWVFmhhVc4ARj4NEgRZMQVaNJWn4F4k
+KEdBgkpWKIHWQ2WYjD0EEsisBAItdco+wFoNgQRVrLoBrWJKhnBOgAQKq1xAK5SyhSCrIEGIVSWg1UdZB3gFvwgSVLOKA7SyKMvJfJeABDWsmACtHUodYTUH
+JKhl9QJoXVAAvo4EeVyCeawUAM388sV2JMhjUsQi+zQK2T6yU60oBNOJVE8Ugrap61HIxROmHrMNE8FgFIK9hmVHIdefsHvjptaPEIpCWB9I68koZE1di/cl
+7ChETD1paPEoRHp1LWn3RiGrD6QNSyc/GZb91a1RyFm63aHbWhxJmq1FIdvvpI4o5Hq1VNzYurUd9FSst08z78Buslam2+EUjmnJpBWFSExLxVzPlq2ZdhSC
+lm2ko5Dbapg9uv3VfiSldDMKYRvnKky8d/AWY23MRqJhRiHbk9ihp76WjkInAMsa4CYFI0z+ZtmjrFj2cP9ypFzcqQVNrc9icGIRK1PCVj7Bu/SwlUnalhoQ
+AwgFACF5ThtC6kwR1JAA7nJCpZe+EUAlghJsunQriGGnTceNlsWdYW2qyTIzVxO/8F0RfdJ0293pLhZY0MJcBJ0iQKVXqBDgH0vxonJOmxjeG3jtNLGv6Bo4
+4DAbCTC7OAWG1Ac+3XfpVkbCosxm/te1IqRGRVBvFgAghJs6eUM9QuoNIqidAsgChPARW+7oRki9WQT1NgHCW41MKg6ABAAEYiLOKKe0lGHpMQNJqbiFexwo
+LzERzCkp+hAS72QqZDFkZuNHIjKIScQtUYu3RMFtlpEqtUAMKG9eM0q4p+ly0CFuoc8XJR5cxMH7DES6nD1EfFMqy7oQUq8UQb3WC5hVOIi+IIJ6nZCX9kHO
+3fyWsfqho+Yw3lYymhA5jPusUgzyerXi1HGFYJuMC/KWAkGO53GjCOomLsjVFi/IgymtT2cqGzt0s99M2Ah0yj5oGkkdgrnHD/7q6vseibyHpxgsviCMm5+Y
+JINoTE6J7Hsf0UpM46NYxOfJUIQBw6JZfbqxxgbSheZZtHosisRNMRo0+09bDNKI0NLKR/sihNTFIqgrBZBp6Cxv87aAtEOzqToRU9emkR6YL5LB/DGk5fZz
+ycSgnKiaLgO3SaNrzFNY5FHgBSlGgCH5LO50XKHi7lsFBua3kjstaqlujVn569bcYYzU1Oi+uy+nq6bcP8+WZ0j+5ucOK9SN+l5BhuVTBPdEUSiQ/arAoHxG
+Mh1XKJL5zRTT0lAVEBFAVWkSviPZOVAViga+3zC6t+kxuzQNhuYzIpxhhSLCZ1phSBPioVQRosdJzdZogS4Ul4sFCKe1hHdowHT4o0KgBKyF0GfixEr7NBw5
+ddRHh+GenUudx5iZz0Cn46ZK2VhYvNm40xi7UJz6NMbQJ0Z+KXnpPQG9JmBNEFf6v+5VeVb6V7VwnW4CY8UzMSR67Ti555gUqIES3ie2TZJf+oXaJ373mJkU
+yLlju0duurD85XfdZnza9Hy3U+6FC8uwnKr1XkPF+qlWT2nuMBnuT8TtXpiJBJg5xT0EdeUzMOk4Fpgcx9YCHFs8jvnVaVpHQubNb4omF1aFGtNWvjFd6JLc
+5kVnOJnoS9hMPdwab0jZOgpir6UqK/Pqq0V1RrEWlSPbMrWgeRIG+wxTL7XqzJW/Fta59itU8Oq9zcLfZxR17+L4K3XusD9I88OwfDY/7oVnoebHnwYMyHcT
+74z7AzXxLpjffWXZRrrQdZw/DRiKnzM9GVTonsn37BmSr4smesOd0s1C7Q7fAt+RSMVLFbNJcH7aHH4wnUip28mWQreT9d5tzoT0zLfxhZY0UIKR7esKUYvp
+LC0UvR50jXwlV2dUofM/36sTKxNk713thFIvFkHNz6Mlr23clyGGt+S+TlEVpeCmed/HDaRrVawD6u8dLLX0k9D4SC61Pu4LoVJ9NDPzmTXpuELtSptbXaPe
+JvlyF0Lql0RQbxQgouEpcc01e3XvNtc45A3b1hGkSl3ZMxoT822xF+SbwiQiOwHUAHk/Tj/5APqFhyy3IEEuk4IpfcAu+D5tkxkk3wuU0sr5rGAFxmFJecI8
+JplMZ4n5QSxJfYb3A5Nw+NQSKOKcfiRhiwZRsZL51XDOu10EtZc7oOg45r8pgpoUAAQnOSawYVwENS2ALEZDICIk9+HjTVIEdSCv0vH7RNRsKEMClCHIJawu
+PZ3U8FlnclkSJlA1wCwZGLdGnLMbnlOJm/rWQgl/kZfw83KM84qX9o8Ft70bVrdqYcKgJNWNYfKuEzNdwJg+hUV9UgT1aU79E5j+P4mgPoOpuvKfxHvxaRHU
+X2D5RUf+s3jTviaC+q4AEAhBACH5XDtC6lsiqO8JIJcJIShDSD6Pf/yFCOr7AsgzAiGYgZA8hn98VwT147zFy0+2Wjxu6palI5h4YxHpMSwrkaaWWdJD6XG6
+2Nm0acR0i4mYjSUzll3glZMr5EY7iPUpqWNHmLy5wjqGmI67sGQDIqi7OR2HsLh/LoK6h9PxbhwHd4qg3sfpuBeLu0cE9VFPx+9jyIdFUH8oFC3/YcvW7Olo
+FbT05NZJEe/OvEMP4hkVmHmPqes4uJypIzUAwH3gBe3Z9djg//8DJ8oLuV95Fcg/+dTbXKLIS+H02zOg35jJcitJ4WEy1MnhFAUoTMTBKZBtCztcQX72dVVN
+gcQiSMVOa1MSKHRauwkhdbYIeHU8RcmqTIcIbeL+LwAA///euSzS
 `

@@ -13,10 +13,14 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/spf13/cobra"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/vat"
 )
 
 const tooOld = "the node runs an earlier release, which doesn't have this command"
+
+const aboutIDs = `The ID of a durable object is KIND/KEY. If nothing has the ID, it can also be a name under which this node has published
+an actor or a pool. For a group, that is this node's member.`
 
 func noActor(id string) error {
 	if !strings.Contains(id, "/") {
@@ -24,6 +28,62 @@ func noActor(id string) error {
 	}
 	return &notFound{fmt.Sprintf("no actor or call has the id %.200q, perhaps because it has ended: vatnode tree and vatnode calls list them. "+
 		"A durable object is an actor only while it is in memory, on the node that vatnode lookup names", id)}
+}
+
+// noActorOrName is like noActor, for the commands that also take a published name. Only the text depends on the node's answer.
+func (q *query) noActorOrName(ctx context.Context, typed string) error {
+	hasFailed := q.sayGivenUp(ctx, func(id string) bool { return id == typed || id == "object/"+typed || id == dormant.Path(typed) })
+	why, err := q.node.WhyNoActor(ctx, typed)
+	switch {
+	case why != "":
+		return &notFound{why}
+	case hasFailed:
+		return &notFound{fmt.Sprintf("%.200q has stopped, and only its program can spawn it again", typed)}
+	case exc.TypeOf(err) == exc.Unimplemented && !strings.Contains(typed, "/"):
+		return &notFound{noActor(typed).Error() + ". The node runs an earlier release, which takes no published names here"}
+	case !strings.Contains(typed, "/"):
+		return &notFound{fmt.Sprintf("%.200q is not an id or a published name: give one from vatnode tree or vatnode names, "+
+			"as in object/NAME, KIND/KEY or NAME", typed)}
+	}
+	return noActor(typed)
+}
+
+// sayGivenUp prints the wanted ones of the actors that have failed and left the tree, and reports whether there are any.
+func (q *query) sayGivenUp(ctx context.Context, isWanted func(id string) bool) (found bool) {
+	actors, forgotten, err := q.node.GivenUp(ctx)
+	if err != nil { // A node of an earlier release doesn't remember them.
+		return false
+	}
+	if forgotten > 0 && isWanted("object/") {
+		fmt.Fprintf(q.log, "vatnode: %d earlier actors have failed and stopped, too: see the node's log\n", forgotten)
+	}
+	for _, a := range actors {
+		if !isWanted(a.ID) {
+			continue
+		}
+		replaced := ""
+		if a.IsReplaced {
+			replaced = " (a new actor has its ID now)"
+		}
+		line := fmt.Sprintf("%s stopped at %s%s, because %s", a.ID, time.Unix(0, a.At).Format(time.DateTime), replaced, a.Why)
+		fmt.Fprintln(q.log, "vatnode:", oneLine(line))
+		found = true
+	}
+	return found
+}
+
+// printTree prints the tree that the node has returned for typed, and then the actors that are missing from it because they have failed.
+func (q *query) printTree(ctx context.Context, tree vat.Node, typed string) error {
+	if err := q.print(tree, tree.String()); err != nil {
+		return err
+	}
+	q.sayGivenUp(ctx, func(id string) bool {
+		if tree.Kind != "vat" {
+			return strings.HasPrefix(id+"/", tree.ID+"/")
+		}
+		return typed == "vat" || strings.HasPrefix(id, typed) || strings.HasPrefix(id, dormant.Path(typed))
+	})
+	return nil
 }
 
 func newTreeCommand() *cobra.Command {
@@ -37,7 +97,11 @@ and running calls. With --objects, it leaves out the sessions, and so shows only
 mailbox size includes both running and queued calls.
 
 With ID, it prints only that actor and its children, or the objects whose IDs start with ID. If an actor has more
-children than --width, busy and failed ones are shown first. The ID of a durable object is KIND/KEY.`,
+children than --width, busy and failed ones are shown first.
+
+` + aboutIDs + `
+
+Actors that have failed and won't restart leave the tree. The latest are listed on standard error, with the reason.`,
 		Example: "  vatnode tree --objects --data carol\n  vatnode tree object/match --data carol\n  vatnode tree room/plans --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		id := strings.Join(args, "")
@@ -50,13 +114,13 @@ children than --width, busy and failed ones are shown first. The ID of a durable
 			text, err = q.node.Tree(ctx)
 		}
 		if err != nil || !found {
-			return cmp.Or(explain(err, tooOld), noActor(id))
+			return q.actedOnActor(ctx, id, found, err)
 		}
 		var tree vat.Node
 		if err := json.Unmarshal([]byte(text), &tree); err != nil {
 			return err
 		}
-		return q.print(tree, tree.String())
+		return q.printTree(ctx, tree, id)
 	}))
 	cmd.Flags().Uint32Var(&width, "width", 100, "how many children of each actor to show; 0 for all")
 	cmd.Flags().BoolVar(&onlyObjects, "objects", false, "show only the program's own actors, without sessions and their entries")
@@ -73,7 +137,7 @@ func (q *query) printObjects(ctx context.Context, width uint32) error {
 	if err != nil {
 		return explain(err, tooOld)
 	}
-	return q.print(tree, tree.String())
+	return q.printTree(ctx, tree, "")
 }
 
 func newCallsCommand() *cobra.Command {
@@ -111,10 +175,10 @@ from a peer or block other calls.`,
 	return cmd
 }
 
-// acted returns the error of a command that acts on an id.
-func acted(id string, found bool, err error) error {
+// actedOnActor returns the error of a command that takes an ID or a published name.
+func (q *query) actedOnActor(ctx context.Context, typed string, found bool, err error) error {
 	if err == nil && !found {
-		return noActor(id)
+		return q.noActorOrName(ctx, typed)
 	}
 	return explain(err, tooOld)
 }
@@ -128,7 +192,10 @@ immediately, and the method's context is canceled. If the method ignores its con
 		Example: "  vatnode cancel call/17 --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		found, err := q.node.Cancel(ctx, args[0])
-		return acted(args[0], found, err)
+		if err == nil && !found {
+			return noActor(args[0])
+		}
+		return explain(err, tooOld)
 	})
 }
 
@@ -137,12 +204,13 @@ func newRestartCommand() *cobra.Command {
 		Use:   "restart ID",
 		Short: "Restart an actor",
 		Long: `Restarts an actor from "vatnode tree" and waits until it is serving again. Its running calls are canceled and its
-children restart. References and queued calls survive, but in-memory state is lost. The ID of a durable object is
-KIND/KEY.`,
-		Example: "  vatnode restart object/match/board --data carol\n  vatnode restart room/plans --data carol",
+children restart. References and queued calls survive, but in-memory state is lost.
+
+` + aboutIDs,
+		Example: "  vatnode restart counter --data carol\n  vatnode restart object/match/board --data carol\n  vatnode restart room/plans --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		found, err := q.node.Restart(ctx, args[0])
-		return acted(args[0], found, err)
+		return q.actedOnActor(ctx, args[0], found, err)
 	})
 }
 
@@ -155,10 +223,12 @@ func newStopCommand() *cobra.Command {
   session, transport  closes the connection; the peer can reconnect unless you expel it
   question, answer    cancels the call
   export              cuts that peer off from the object
-  import, embargo     breaks the reference`,
+  import, embargo     breaks the reference
+
+` + aboutIDs,
 		Example: "  vatnode stop object/match --data carol\n  vatnode stop room/plans --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		found, err := q.node.Stop(ctx, args[0])
-		return acted(args[0], found, err)
+		return q.actedOnActor(ctx, args[0], found, err)
 	})
 }

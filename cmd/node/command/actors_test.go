@@ -74,7 +74,7 @@ func TestActorCommands(t *testing.T) {
 		t.Errorf("the canceled call ends with %v", err)
 	}
 	v.want(exitNotFound, "no actor or call has the id", "shop", "cancel", id)
-	v.want(exitNotFound, "as in object/NAME", "shop", "restart", "desk")
+	v.want(exitNotFound, "as in object/NAME", "shop", "restart", "dsek")
 	v.want(exitOK, "", "shop", "restart", "object/desk")
 	v.want(exitOK, "serving, restarts 1", "shop", "tree", "object/desk")
 	v.want(exitOK, "", "shop", "stop", "session/alice")

@@ -25,6 +25,7 @@ type status struct {
 	Gossip    string    `json:"gossip"`
 	Started   time.Time `json:"started"`
 	Process   uint32    `json:"process"`
+	Cluster   string    `json:"cluster,omitempty"`
 }
 
 func newIDCommand() *cobra.Command {
@@ -32,7 +33,7 @@ func newIDCommand() *cobra.Command {
 		Use:   "id [FILE]",
 		Short: "Print the vat ID of a node or key file",
 		Long: `Prints the node's vat ID, which is "ed25519:" followed by its public key. Use such IDs in the --allow file. --json adds
-the node's name, addresses, gossip address, start time and process ID.
+the node's name, addresses, gossip address, start time and process ID, and its cluster's name if that has one.
 
 If FILE is given, it prints the ID of that key file or data directory without contacting a node.
 
@@ -44,7 +45,7 @@ Dial, and set its ClientConfig.Key to FILE. An existing file is never replaced: 
 		if err != nil {
 			return plain(err)
 		}
-		return q.print(status{s.Name, s.ID, s.Addresses, s.Gossip, time.Unix(0, s.Started), s.Process}, s.ID+"\n")
+		return q.print(status{s.Name, s.ID, s.Addresses, s.Gossip, time.Unix(0, s.Started), s.Process, s.Cluster}, s.ID+"\n")
 	}))
 	create := cmd.Flags().Bool("create", false, "create FILE with a new key, unless it exists")
 	ofNode := cmd.RunE
@@ -129,6 +130,9 @@ func newMembersCommand() *cobra.Command {
 		if err != nil {
 			return plain(err)
 		}
+		if !q.json && !slices.ContainsFunc(found, func(m control.Member) bool { return m.State == "alive" && !m.Self }) {
+			defer q.hintAtCluster(ctx)
+		}
 		members := make([]member, len(found))
 		for i, m := range found {
 			members[i] = member(m)
@@ -137,6 +141,19 @@ func newMembersCommand() *cobra.Command {
 			return []string{m.Name, m.State, m.ID, strings.Join(m.Addresses, " ")}
 		})
 	}))
+}
+
+// hintAtCluster says what a node that is alone has to share with others. A node of an earlier release reports no cluster name.
+func (q *query) hintAtCluster(ctx context.Context) {
+	s, err := q.node.Status(ctx)
+	switch {
+	case err != nil:
+	case s.Cluster != "":
+		fmt.Fprintf(q.log, "vatnode: this node is alone in its cluster: to meet it, other nodes need --cluster %s\n", oneLine(s.Cluster))
+	default:
+		fmt.Fprintln(q.log, "vatnode: this node is alone, and reports no cluster name: it meets only nodes with the same --cluster, "+
+			"which vatnode id --json shows for them")
+	}
 }
 
 // pong is what `vatnode ping` prints.

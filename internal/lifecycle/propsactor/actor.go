@@ -57,6 +57,9 @@ type Config struct {
 
 	// Panicked is called for each panic that makes a member fail. name is the host's if that member is the actor itself.
 	Panicked func(name string, reason any)
+
+	// GaveUp is called when a descendant that has failed is stopped instead of restarted. It must not block.
+	GaveUp func(path, why string)
 }
 
 // An Actor is the protoactor actor of one host. It outlasts the host's instances.

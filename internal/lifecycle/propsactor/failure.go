@@ -2,12 +2,12 @@ package propsactor
 
 import (
 	"fmt"
-	"runtime/debug"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/syncutil"
 )
 
 // AskPrefix begins the ID of each Asker. It is among the vat's own IDs, so no named actor can collide with it.
@@ -23,7 +23,7 @@ type Asker interface {
 // on m's goroutine.
 func (m *Member) handleFailure(f *actor.Failure, supervise func(*actor.Failure)) {
 	m.mu.Lock()
-	m.lastFailure, m.failedAt = fmt.Sprint(f.Reason), time.Now()
+	m.lastFailure, m.failedAt, m.isFailed = fmt.Sprint(f.Reason), time.Now(), true
 	m.mu.Unlock()
 	if _, isInStop := f.Message.(*actor.Stop); isInStop {
 		m.hasSeenStopping.Store(true)
@@ -68,7 +68,7 @@ func (m *Member) reportPanic(reason any, sender *actor.PID) {
 // stop: the children would go on, and watchers would never be told.
 func (m *Member) recoverInStop(e *actor.MessageEnvelope) {
 	if reason := recover(); reason != nil {
-		m.actor.cfg.Logger.Error("actor panicked while stopping", "object", m.path, "panic", reason, "stack", string(debug.Stack()))
+		m.actor.cfg.Logger.Error("actor panicked while stopping", append([]any{"object", m.path}, syncutil.PanicAttrs(reason)...)...)
 		m.reportPanic(reason, e.Sender)
 	}
 }

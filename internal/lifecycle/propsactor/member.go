@@ -1,6 +1,7 @@
 package propsactor
 
 import (
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,7 @@ type Member struct {
 	restarts    int
 	lastFailure string
 	failedAt    time.Time
+	isFailed    bool // Its supervisor has neither restarted nor resumed it since the last failure.
 }
 
 var _ actor.Process = (*Member)(nil)
@@ -143,6 +145,9 @@ func (m *Member) post(msg any) { m.process.SendSystemMessage(m.pid, msg) }
 
 // resume passes on the ResumeMailbox with which a restart ends. That must not undo a suspension for the next restart.
 func (m *Member) resume() {
+	m.mu.Lock()
+	m.isFailed = false
+	m.mu.Unlock()
 	m.isSuspended.Store(false)
 	m.post(&actor.ResumeMailbox{})
 	if m.isTop && m.actor.awaitsRestart() {
@@ -154,7 +159,11 @@ func (m *Member) stop() {
 	m.mu.Lock()
 	wasStopping := m.isStopping.Swap(true)
 	isRestartAhead := m.restarting > 0
+	isFailed, restarts, reason := m.isFailed, m.restarts, m.lastFailure
 	m.mu.Unlock()
+	if isFailed && !wasStopping && !m.isTop { // The host reports the actor itself.
+		m.actor.cfg.GaveUp(m.path, fmt.Sprintf("its parent has given up after %d restarts: %s", restarts, reason))
+	}
 	if a := m.actor; m.isTop {
 		a.host.Stop() // before any watcher hears of the stop, and spawns a successor with the host's name
 	} else if !wasStopping && a.isPoisoned.Load() && a.top.Load().isStopping.Load() { // Until then, the program decides.
@@ -171,6 +180,7 @@ func (m *Member) restart() {
 	if !isStopping {
 		m.restarting++
 		m.restarts++
+		m.isFailed = false
 	}
 	m.mu.Unlock()
 	if isStopping {
