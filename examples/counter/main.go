@@ -39,7 +39,7 @@ func newCounter(context.Context, vat.Actor) (CounterServer, error) { return new(
 
 // carol hosts a supervised counter. After a panic, newCounter runs again.
 func carol(ctx context.Context, node *vatwork.Node) error {
-	c, err := vat.SpawnActor[Counter](node.Vat(), CounterMethods, newCounter)
+	c, err := vat.SpawnActor[Counter](node.Vat(), CounterMethods, newCounter, vat.Named("counter"))
 	if err != nil {
 		return err
 	}
