@@ -172,9 +172,10 @@ func newSavedExportCommand() *cobra.Command {
 	return x.command(&cobra.Command{
 		Use:   "export FILE",
 		Short: "Write a snapshot of a store to a file",
-		Long: `Writes a consistent snapshot of all durable objects, with their entries, reminders and events, and all saved references
-to FILE, or to standard output if FILE is -. Nodes keep running. An existing FILE is replaced only if it is an
-earlier export and the new one succeeds. The export contains the store's secrets, so protect it accordingly.`,
+		Long: `Writes a consistent snapshot of one store to FILE, or to standard output if FILE is -. It has the store's durable objects,
+with their entries, reminders and events, and its saved references. Export each PostgreSQL store, and each node that has a
+file. Nodes keep running. An existing FILE is replaced only if it is an earlier export and the new one succeeds. The export
+contains the store's secrets, so protect it accordingly.`,
 		Example: "  vatnode saved export rooms.export --data data/one",
 	}, func(ctx context.Context, store database.Archive, path string) error {
 		var s archive.Summary

@@ -3,10 +3,10 @@ package engine
 import (
 	"context"
 	"log/slog"
-	"runtime/debug"
 	"sync/atomic"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -257,7 +257,7 @@ func LogPanic(ctx context.Context, msg string, reason any) {
 	if e := vatOf(ctx); e != nil {
 		logger = e.Repeats
 	}
-	logger.Error(msg, "panic", reason, "stack", string(debug.Stack()))
+	logger.Error(msg, syncutil.PanicAttrs(reason)...)
 }
 
 // Break implements deadlock.Call. The messages stay in their mailbox, and run when the subscriber's method has returned.
