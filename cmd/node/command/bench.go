@@ -31,7 +31,7 @@ func newBenchHandoffCommand() *cobra.Command {
 		Short: "Measure handoffs between three nodes",
 		Long:  bench.Help,
 		Example: `  vatnode bench handoff
-  vatnode bench handoff --sweep --data alice --introducer bob --host carol
+  vatnode bench handoff --sweep --data data/alice --introducer bob --host carol
   vatnode bench handoff --steps 2 --sweep
   vatnode bench handoff --size 65536 --calls 10
   vatnode bench handoff --rate 1000 --for 10s`,
