@@ -31,12 +31,14 @@ var (
 		stillRunning: "were unfinished, because their receivers were still running",
 	}
 	remedies = [numCauses]string{
-		afterPoison:  "let the senders finish first, as by waiting for each one's PoisonFuture in BeforeStop",
-		inChild:      "in the parent's Stopping, wait for each child's PoisonFuture, senders first",
+		afterPoison:  "let the senders finish first, as by waiting for each one's PoisonFuture in BeforeStop" + orIgnore,
+		inChild:      "in the parent's Stopping, wait for each child's PoisonFuture, senders first" + orIgnore,
 		afterFailure: "fix the panic in the log, or allow more restarts with vat.Supervised",
 		stillRunning: "allow more time, or for a router, wait for each routee's PoisonFuture in its parent's Stopping",
 	}
 )
+
+const orIgnore = "; or, for polls, goodbyes and acknowledgments that may be lost, let their types implement actor.IgnoreDeadLetterLogging"
 
 // A loss is a member's name, and why it has missed messages.
 type loss struct {

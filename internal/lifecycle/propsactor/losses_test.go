@@ -203,6 +203,10 @@ func TestStopIgnoresOtherMessages(t *testing.T) {
 				"tick": func(c actor.Context) { c.Forward(r.below("child/leaf")) }})
 			return r.tick(r.below("child"))
 		},
+		"ticks that the actor itself forwards": func(r *rig) func() {
+			return r.tick(r.spawn(r.props("a", on{"Started": spawning("child", r.props("child", on{"tick": sleep})),
+				"tick": func(c actor.Context) { c.Forward(r.below("child")) }})))
+		},
 		"ticks for an actor that can't start": func(r *rig) func() {
 			return r.tick(r.spawn(r.props("a", on{"Started": crash}), actors.Policy{Restarts: 1000, Backoff: time.Hour}))
 		},

@@ -78,11 +78,15 @@ func (m *Member) ID() string { return m.pid.Id }
 
 // SendSystemMessage implements actor.Process.
 func (m *Member) SendSystemMessage(pid *actor.PID, msg any) {
-	if next := m.successor(); next != nil {
-		next.SendSystemMessage(pid, msg)
-	} else {
+	next := m.successor()
+	if next == nil {
 		m.send(msg)
+		return
 	}
+	if t, ok := msg.(*actor.Terminated); ok { // A pool can outlive its parent.
+		m.actor.noteTerminated(t.Who)
+	}
+	next.SendSystemMessage(pid, msg)
 }
 
 // Stop implements actor.Process.

@@ -1,10 +1,13 @@
 package propsactor
 
 import (
+	"hash/maphash"
 	"path"
 	"reflect"
 	"runtime"
 	"strings"
+	"sync/atomic"
+	"unsafe"
 
 	"github.com/asynkron/protoactor-go/actor"
 
@@ -41,10 +44,36 @@ func (m *Member) isWork(msg any) bool {
 		return !sender.isRelaying(msg)
 	case a.isPoisoned.Load():
 		return isInActor() || a.cfg.Members.IsCallerAwaited()
-	case m.isTop && a.cfg.Stopping.Err() == nil && !m.isSuspended.Load():
-		return true // It will finish its mailbox, so spare the sender the look at its stack.
 	}
-	return !isInScheduler()
+	return !isTick(msg)
+}
+
+// A sendSite is a type of message, and how deep in which stack it is sent. A goroutine that sends in a loop stays at one site.
+type sendSite struct {
+	stack   uintptr
+	message reflect.Type
+}
+
+// workSites has the hashes of recent sites that are no scheduler's, because a look at the stack takes ten times as long as a send.
+// Ticks are never remembered. So a collision, or a stack that a timer has inherited, can only make a tick count as work.
+var (
+	workSites [1024]atomic.Uint64
+	siteSeed  = maphash.MakeSeed()
+)
+
+// isTick reports whether msg, which the calling goroutine sends, comes from a scheduler.
+func isTick(msg any) bool {
+	var local byte
+	site := maphash.Comparable(siteSeed, sendSite{uintptr(unsafe.Pointer(&local)), reflect.TypeOf(actor.UnwrapEnvelopeMessage(msg))})
+	known := &workSites[site%uint64(len(workSites))]
+	if known.Load() == site {
+		return false
+	}
+	if isInScheduler() {
+		return true
+	}
+	known.Store(site)
+	return false
 }
 
 // isRelaying reports whether m handles a message that is no work, such as a tick, and msg only passes that on. After Stopping, any
@@ -62,7 +91,7 @@ func (m *Member) isRelaying(msg any) bool {
 // first function, because inlining changes the names of closures.
 func isInScheduler() bool {
 	var callers [32]uintptr
-	n := runtime.Callers(4, callers[:]) // It begins with the caller of Member.SendUserMessage.
+	n := runtime.Callers(5, callers[:]) // It begins with the caller of Member.SendUserMessage.
 	if n < 2 || n == len(callers) {
 		return false
 	}

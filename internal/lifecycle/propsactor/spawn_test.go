@@ -2,7 +2,10 @@ package propsactor_test
 
 import (
 	"errors"
+	"runtime"
 	"testing"
+	"time"
+	"weak"
 
 	"github.com/asynkron/protoactor-go/actor"
 	"github.com/asynkron/protoactor-go/router"
@@ -147,5 +150,29 @@ func TestForwardKeepsSystemMessages(t *testing.T) {
 		r.want("a", "Started Terminated hi")
 		r.want("b", "Started hi")
 		r.want("root", "Started hi")
+	})
+}
+
+// TestPoolThatOutlivesItsParentIsForgotten stops a pool only after its parent has terminated. The vat must not keep the parent's state.
+func TestPoolThatOutlivesItsParentIsForgotten(t *testing.T) {
+	withRig(t, func(r *rig) {
+		var state weak.Pointer[[1 << 10]byte]
+		pools := make(chan *actor.PID, 1)
+		parent := r.spawn(actor.PropsFromProducer(func() actor.Actor {
+			own := new([1 << 10]byte)
+			state = weak.Make(own)
+			return actor.ReceiveFunc(func(c actor.Context) {
+				if _, isStarted := c.Message().(*actor.Started); isStarted {
+					own[0]++
+					pools <- c.Spawn(r.pool(1, nil))
+				}
+			})
+		}))
+		fixture.Check(t, r.root.PoisonFuture(parent).Wait())
+		r.root.Poison(<-pools)
+		time.Sleep(time.Minute)
+		if runtime.GC(); state.Value() != nil {
+			t.Error("the parent's state is still in memory")
+		}
 	})
 }
