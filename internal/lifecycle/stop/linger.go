@@ -11,9 +11,6 @@ const Bulk = 8 << 10
 // slowestLine is the rate, in bytes per second, down to which a stop allows for results in buffers that it can't see.
 const slowestLine = 16 << 10
 
-// longestDue bounds that allowance. Otherwise it would grow for as long as a connection is busy.
-const longestDue = time.Minute
-
 // Results records where the results are among the bytes that a connection has queued. The connection's owner guards it.
 type Results struct {
 	HasAny bool
@@ -36,8 +33,10 @@ func (r *Results) Add(bytes int, isResult bool) {
 		return
 	}
 	r.QueuedAt = time.Now()
-	due := max(r.DueAt.Sub(r.QueuedAt), 0) + time.Duration(r.untimed)*time.Second/slowestLine
-	r.DueAt, r.untimed = r.QueuedAt.Add(min(due, longestDue)), 0
+	if r.DueAt.Before(r.QueuedAt) {
+		r.DueAt = r.QueuedAt
+	}
+	r.DueAt, r.untimed = r.DueAt.Add(time.Duration(r.untimed)*time.Second/slowestLine), 0
 }
 
 // A Link is a connection that has queued its last message. See Sequence.Linger.
