@@ -158,12 +158,25 @@ type boundedRun struct {
 }
 
 func (b boundedRun) Measure(ctx context.Context, op benchmark.Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16,
-	rate uint32, steps uint8) (benchmark.Result, error) {
-	tooLong := late(fmt.Sprintf("an operation has taken more than %v: --timeout allows more", b.q.timeout))
-	ctx, cancel := context.WithTimeoutCause(ctx, time.Duration(nanoseconds)+b.q.timeout, tooLong)
+	rate uint32) (benchmark.Result, error) {
+	ctx, cancel := b.boundedAfter(ctx, nanoseconds)
 	defer cancel()
-	r, err := b.run.Measure(ctx, op, callers, nanoseconds, size, calls, rate, steps)
+	r, err := b.run.Measure(ctx, op, callers, nanoseconds, size, calls, rate)
 	return r, plain(err)
+}
+
+func (b boundedRun) MeasureChains(ctx context.Context, op benchmark.Operation, callers uint16, nanoseconds uint64, size uint32,
+	steps uint8, rate uint32) (benchmark.Result, error) {
+	ctx, cancel := b.boundedAfter(ctx, nanoseconds)
+	defer cancel()
+	r, err := b.run.MeasureChains(ctx, op, callers, nanoseconds, size, steps, rate)
+	return r, plain(err)
+}
+
+// boundedAfter returns the context of a measurement that is to last that long.
+func (b boundedRun) boundedAfter(ctx context.Context, nanoseconds uint64) (context.Context, context.CancelFunc) {
+	tooLong := late(fmt.Sprintf("an operation has taken more than %v: --timeout allows more", b.q.timeout))
+	return context.WithTimeoutCause(ctx, time.Duration(nanoseconds)+b.q.timeout, tooLong)
 }
 
 func (b boundedRun) Usage(ctx context.Context) (recipient, introducer, host benchmark.Usage, err error) {

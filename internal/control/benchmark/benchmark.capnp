@@ -42,12 +42,11 @@ interface Broker {
 interface Run {
   # A benchmark at the recipient.
 
-  measure @0 (operation :Operation, callers :UInt16, nanoseconds :UInt64, size :UInt32 = 16, calls :UInt16 = 1, rate :UInt32,
-      steps :UInt8) -> (result :Result);
+  measure @0 (operation :Operation, callers :UInt16, nanoseconds :UInt64, size :UInt32 = 16, calls :UInt16 = 1, rate :UInt32)
+      -> (result :Result);
   # Repeats an operation for that long. Canceling the call stops it. Each call sends size bytes each way, and a new
   # reference gets that many calls. Unless rate is 0, that many operations are scheduled per second, and their latency
-  # counts from the scheduled time. A node that doesn't implement usage ignores size, calls and rate.
-  # Only chains have steps, and they ignore calls.
+  # counts from the scheduled time. A node that doesn't implement usage ignores the last three parameters.
 
   usage @1 () -> (recipient :Usage, introducer :Usage, host :Usage);
 
@@ -59,6 +58,10 @@ interface Run {
   prepareChains @3 () -> (outdated :Text);
   # Has the host spawn its actor. If the introducer or the host has no chains, outdated is its name. A recipient
   # without them doesn't implement this method.
+
+  measureChains @4 (operation :Operation, callers :UInt16, nanoseconds :UInt64, size :UInt32, steps :UInt8, rate :UInt32)
+      -> (result :Result);
+  # Like measure, for the operations that are chains.
 }
 
 enum Operation {

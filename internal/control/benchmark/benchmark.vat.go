@@ -276,9 +276,8 @@ type Run struct{ ref.Ref }
 
 // Repeats an operation for that long. Canceling the call stops it. Each call sends size bytes each way, and a new
 // reference gets that many calls. Unless rate is 0, that many operations are scheduled per second, and their latency
-// counts from the scheduled time. A node that doesn't implement usage ignores size, calls and rate.
-// Only chains have steps, and they ignore calls.
-func (x Run) Measure(ctx context.Context, operation Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16, rate uint32, steps uint8) (result Result, err error) {
+// counts from the scheduled time. A node that doesn't implement usage ignores the last three parameters.
+func (x Run) Measure(ctx context.Context, operation Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16, rate uint32) (result Result, err error) {
 	c := ref.Begin(ctx, x.Ref, &run_measure, capnp.ObjectSize{DataSize: 24}, 0)
 	p := c.Params()
 	p.SetUint16(0, uint16(operation))
@@ -287,7 +286,6 @@ func (x Run) Measure(ctx context.Context, operation Operation, callers uint16, n
 	p.SetUint32(4, size^16)
 	p.SetUint16(16, calls^1)
 	p.SetUint32(20, rate)
-	p.SetUint8(18, steps)
 	r := c.Wait()
 	defer c.End()
 	result.ReadCapnp(r.Struct(0))
@@ -324,13 +322,28 @@ func (x Run) PrepareChains(ctx context.Context) (outdated string, err error) {
 	return r.Text(0), r.Err()
 }
 
+// Like measure, for the operations that are chains.
+func (x Run) MeasureChains(ctx context.Context, operation Operation, callers uint16, nanoseconds uint64, size uint32, steps uint8, rate uint32) (result Result, err error) {
+	c := ref.Begin(ctx, x.Ref, &run_measureChains, capnp.ObjectSize{DataSize: 24}, 0)
+	p := c.Params()
+	p.SetUint16(0, uint16(operation))
+	p.SetUint16(2, callers)
+	p.SetUint64(8, nanoseconds)
+	p.SetUint32(4, size)
+	p.SetUint8(16, steps)
+	p.SetUint32(20, rate)
+	r := c.Wait()
+	defer c.End()
+	result.ReadCapnp(r.Struct(0))
+	return result, r.Err()
+}
+
 // RunServer has the methods of an object.
 type RunServer interface {
 	// Repeats an operation for that long. Canceling the call stops it. Each call sends size bytes each way, and a new
 	// reference gets that many calls. Unless rate is 0, that many operations are scheduled per second, and their latency
-	// counts from the scheduled time. A node that doesn't implement usage ignores size, calls and rate.
-	// Only chains have steps, and they ignore calls.
-	Measure(ctx context.Context, operation Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16, rate uint32, steps uint8) (result Result, err error)
+	// counts from the scheduled time. A node that doesn't implement usage ignores the last three parameters.
+	Measure(ctx context.Context, operation Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16, rate uint32) (result Result, err error)
 	Usage(ctx context.Context) (recipient Usage, introducer Usage, host Usage, err error)
 	// The figures so far of the latest measurement, while it runs or if it has failed. Otherwise they are 0.
 	// A node that doesn't implement it sets no field of Result after max. It counts fallbacks as handoffs, and so it does
@@ -339,6 +352,8 @@ type RunServer interface {
 	// Has the host spawn its actor. If the introducer or the host has no chains, outdated is its name. A recipient
 	// without them doesn't implement this method.
 	PrepareChains(ctx context.Context) (outdated string, err error)
+	// Like measure, for the operations that are chains.
+	MeasureChains(ctx context.Context, operation Operation, callers uint16, nanoseconds uint64, size uint32, steps uint8, rate uint32) (result Result, err error)
 }
 
 // NewRun returns a reference to a new object, which runs its calls one at a time.
@@ -357,11 +372,10 @@ func RunMethods(all []ref.Method, s RunServer) []ref.Method {
 			size := p.Uint32(4) ^ 16
 			calls := p.Uint16(16) ^ 1
 			rate := p.Uint32(20)
-			steps := p.Uint8(18)
 			if err := p.Err(); err != nil {
 				return err
 			}
-			result, err := s.Measure(ctx, operation, callers, nanoseconds, size, calls, rate, steps)
+			result, err := s.Measure(ctx, operation, callers, nanoseconds, size, calls, rate)
 			if err != nil {
 				return err
 			}
@@ -396,6 +410,25 @@ func RunMethods(all []ref.Method, s RunServer) []ref.Method {
 			}
 			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(outdated))
 			r.SetText(0, outdated)
+			return r.Err()
+		}),
+		ref.Handle(&run_measureChains, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			operation := Operation(p.Uint16(0))
+			callers := p.Uint16(2)
+			nanoseconds := p.Uint64(8)
+			size := p.Uint32(4)
+			steps := p.Uint8(16)
+			rate := p.Uint32(20)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			result, err := s.MeasureChains(ctx, operation, callers, nanoseconds, size, steps, rate)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetNested(0, result.CapnpSize(), result.WriteCapnp)
 			return r.Err()
 		}),
 	)
@@ -561,6 +594,7 @@ var (
 	run_usage         = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 1, InterfaceName: "benchmark.capnp:Run", MethodName: "usage"}
 	run_progress      = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 2, InterfaceName: "benchmark.capnp:Run", MethodName: "progress"}
 	run_prepareChains = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 3, InterfaceName: "benchmark.capnp:Run", MethodName: "prepareChains"}
+	run_measureChains = capnp.Method{InterfaceID: 0xdcca2de94aa984b2, MethodID: 4, InterfaceName: "benchmark.capnp:Run", MethodName: "measureChains"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -569,34 +603,35 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqsWH1wFOUZf57dy+1dcsndmz3UWqeHGCyhJpAoo0nL5EuKpDDNXogDVqZu7pbk5LJ37u1J0GLEgSpKq3ZKLTp0RP9omaJVlKLMWGnrKHZsRxQrjDojrQxD
-Z2ynOlRTp7Od593sxzWXwB396/be9/n8vc/H+7yLg1J3oK1+JAKC8lBN0FrzyTOpR79y7DXAWhDkGukeuSX4iLw7eC0I1sC1t3btuu/GSWAx0SMElA9Ih+TJ
-oARw9dmghPIeSQKwYutfbt/y3rGPgV2MAAHafVHqRQhYKyaG2zb9fvKsvVODtFUT6kdA+UWpC9D6+/InmXrvvq1+gqFQLxGEQ0TwSbZx+UvHjn/hJ9hjSxji
-BPsf+ffw2sNr3vYpfyo0j5R/a89FzdblS0tknw0tJNa9nPUn9x7fd/UVkfd8rBjuJNa+5mUL7tz87BE/66owNwvDxHr7mdue3l2f/tM0gJ4KH5JXhSUAeUX4
-XnkXfVk7v/uzHwkfBf/ql/Zx+FKStoekfXa6/93JFY9/5NteUjuPts/Q9hcPnN1xZ8fB5z0rl9ZeSlY++exN7KDa/LFf7jabsaOWrJyY3/HG0de/fvc0K+vr
-DsnbasnKLbWvyZP0Ze0/u3TuN7+z/FMfGvV1jaQn/uW7jm7e1nIGlIvRVfRwHXcgXLcR0Pr5tbm6HU3Zv/h4d9XxQ/jnV/f07Vr3zEG/jSfr+CHsrCMbF9w4
-929vbv70hI/1jM26fdHnO255tb/kENoinPUUZ92/dW//mZY/vD/NvVORJ+SWCNE3RySUj9KntSm+ekvyschHoMRRnNK0s4GcuPpE5EEEtF7YITf++fjpfwGL
-uwo/aOB4PtxACpvONH1mhN96wCbgEk411JKtyyZ/HPys8bmdU6wiD8NoI7GebPgVoLV77Qda+z+e+6WP9UCUu3ni9JXs+L4Hjvm1/ifK3Xw2SlozV7y395XJ
-x075WMOxfmJ98OBFjw29fPBtP+u6WJJY62PEevzzV4fv2n77D4DFhFKEYm/JaowCYF3sEUBr7hMP3fLpDXe8BEoM6zxKUiY/LB+ST8Y4GLGcAGg9eqSv5XDr
-h0eI2Ad8jUDUJ+P75e0yD0U5Qaj+cOzxt2ON2Z1EjT5q5Nrn/E4+Eaevd+IUSK813HP/vqd/8f2yxCfm7JeH5tCXMoeIM7qpGbqaDSxK5XTTyGUXDWt6anRM
-NTZ4X60pNS/qeaUJ0VfWejp9Kby005cpHZ2+uFoyzwdhW9KDibV1ejCwlnbPS9bc63nB5rd3rdLGhjWja7VqjGhmV6+R26AZUrKoW9/Oa4ZqZnKAeldSKxSz
-ZmKooI5oEwNGbjyjpRMrM2MZUwmhYH34tU1XxCb2/gaUmIA9c9E6cH3DlfjrxSdBuUzAnm7ECADDpOW4DbgBgBbbcD9aIxlztDjcmqrJjS26XTU35owN7q8D
-YgmGCQ4dgCtP4jjqeShLXgZyPd/JHUdjAFGJiTW+PoFOW2C3JUFgGQm9RoBOwWfraG9IQsEt8ehUdLaiHQS2VELRreHolGzW1g8Ca5YsXdvIMQc0u5H+cegB
-jW5MFAlne7UnZeYMAOjGAUTXX3ScmDo+N9ak83XcaHUMMJsGVEMVxwqu9MislGOFilH2i6BQkrJmQQmIAYAAArD6TgAlJKISF7DL5GTIvAQARAae74FZRWfN
-AkCVcNjB78DhN3ChZ2B0NFcwMQICRnxGRWaVVi1kUyLOBdkwJ0PmlYlzQ+YTXQpZ8Pwt5GHa1GV76CoTy1INqIZEVFWcjC3AsdQPQrsHgp0zGPPKHiDGfBiI
-M0mNktgqI4Znp33EODMCLqED1YUo4ziIF5A/tbNKNisKVZ54aFINDfEa6twl8XT/u8AvjW0LQWDzJXTvib574Zdor16KaqnRXDdGdW3cnKnO2SleUZTaLK0k
-vGkgwZGfKafTqqliPQhYXy5iSgRN1cpqDUl22ShfuCVOVajGFELawWRGLTZR9f5y/nL+VhSuZa2a5nvNeZjFS57d8CM8WJ2RAp0JginzQGDLqOE7IwM6EwLr
-oKbeQg3fmQnQGQHY5bQ3R5JGNLMbE3kjN76pGxMqpdVMAW0X4IpwtVla7UYcLX92JTR2WapSRVJL2CcXck+umU6uSURlsYCIcZq2WAsV4QUiKtfMcpqJjJ7W
-xjEEAobKnW2JWru+VWM2B37mhlRCVU1DKhFQriFVF9n/K7a0I1Xgv1rSZWbSozpNq1r/1ZJ28X/z3xVb6v85x6cuPd+ZLOreRd4ZpdGZmNltvSAwjfLamZHR
-GYnZWsrdVZTXzhCMzszLeuiy3kEXeWfKRWeoZS0Gb2wTY5paKBqa79qeN3IjhlYo8Gu7lTe0vGpofZAYVTN6YYZ6wEeuSo48WdRbp1S73e0y9yQOJAGU50VU
-DgvInFR9qRdAeUFE5RUBmYBxFADYb4cBlMMiKm8IyESMo4jIXqeW9IqIypsCskAojgFE9kfK9CMiKscEZDU1cawBYEeJ8g0RleMCsmBjHIMA7B2ifFNE5X0B
-rZw3R2LUm1cBMQo4kVKzWc0ooAQCSoCWruq5gpbKgaSnCxgGAcOA0ULmDo2qBwvFABPEwzlqJASMGqqpOaUlUTC1fAGDIGCwXKiVoFZFa/Pzn6u1GXwbY95Y
-PtOVtERqNW2dBJTes8vqcEloIoEqNTgJqkRct5dRtF0vojLgi7ZVNwEoK0VU1lC0CXa0DVG4DIio3CygZWipTD6j6YBmmYt7hkxKF1Mgasb0bXsMO4/rfonh
-dB6VI+vk88yVtYSqmspaIuBclbWywPKLrXzWsSXYFYzXr2kRFpiVtDTSqtPoRpwPj34AJSKicglVmKKZVk0tDfxNqXQwD8wqtjQezucSyV/FomYmx/vNJTyo
-e3p5a+u4CQAFtmQYAEXWdj8ABljbHQBYw1puBZgYVfV0bv16K50xtJTZp4KYzVKzGM9o6T6QVO9fErX1mqHpKQ3AymfyWjaja9CV5pZbG9WMmdFH+iDK/zom
-CiU2mpkc6hW5xvGwh7mrHKDl+dgOMDgXRRy8Cr3slptxGGBwAa1fg16Cy204D2DwKlq/jtZFkT9ny0v4+mJa/watBwJxDADIHbgQYPAaWu9Gr6/ISzn9dbR+
-Pa0Hg7y1yD2YBBjspvWVtC5Jcf74uoKv30Drq2k9FIpjCEBWuP0raX0NrYfDcQwDyEPYCTA4QOs3o4BttXcLcawFkNdyx9bQRhoFTKRyRd10GlH59iTllyz2
-vjs63LaV7/D+SGPquCtmvZrNDqupDYCuEKuQGtXSxawGmHbWEsPaSFF3/nXl9NWZMc1lIAHZ3MhykAxtIyIIiFBu0rDjvKJQ4A+9ABQKcTfnNlNXHxdR2eqr
-8lvmASjfE1G5z1fltxHl3SIqOwREOwDYdqpgW0VUHqfTR376bDfdSH4qovK8gIkNem6j7vghpfJFD4ZNpuYC1ZXNjGXMAjYADoiIMe85G5AWJ6ZyyCNwH79t
-gukQ2Q/bFSHEH8FFLW0/fZz3gGRoaiGnO1Vq6ibjHuiUjlCJEi1dyYsMf5S3T85n1sLZzYrq6pjmGVUS8dPB4ir+GwAA//8VOhFY
+eNq8WX1wFPX5f57dS/aSXLjb7EH8/drpIQZLqAkkyGjSMpcXKZLCNHshFqxM3dwtycnd3rG3JwkWIw5UEay1U3ytHVGZyhQsohaHqdVpO2o7nU5VqjDKjG3t
+MHTGdtBJNXWc7Tzfzb6ZS+AOp3/d3vf7vH6+z8v32V36uNAVaKtvrAdOfqCq2lz/wZHkQ1868QpgLXDSRuF2aVf1/dJE9VXAmf1X3RR/8M7rJkGM8C4hoFQf
+PC7JggCwbK0goDRJj2Zk04vtO94+8T6IjQgQoF0x2IMQMFePD7WN/WZywtqpQtraGOxDQEkMxgHNf656XFTuOLTTS3CYeFFSGMEHmYZVL5w4+YmXYNKScJgR
+HL3/P0MbXlr/hkd5Vc0CUv6N/fOazUtX+GSvrVlMrFhDrPfdcfLQsstCb3tYN9R0Emtv88pFt2x/+lUv64EaZtYGxnrz2S1PPVKf+uM0gKpqj0sHagQAaX/N
+HdI5ejL3fecnP+Teq/6bV9rK2v8naZMk7aMzfW9Nrn70Pc/23bULaLu7Ng74yZ6Jvbd0HHvWtXIfMQfMx5++XjymNL/vlXvaYryXGM3xhR1/eO13X71tmpVq
+3XHpdC1Zear2FUmuIyuPTqyY//Vvr/rQg4Za10B6ol+49bXtu1rOgtyIjqKzdcwBpW4roPnTq3J1e5syf/Xwnqtjh3Duy/t7H9x45JjXxo4QO4T368jGRdfN
+/8eftn94ysPaHWKsu5d8vPfGl/t8h7DbYl0RYke/82Df2ZbfvzPNvXT9Y9KuENHvCK1CabCe/BuLrtuReDj0HshR5Kc0nZ5DTizbWP8tBDSf3ys1vHnyzL9B
+jDoKF4YZnqfmkMKms00f6TWv77EImISWcC3ZunLyR9UfNTyzb4qVp62JcAOxNod/Dmg+suG02v6vZ37mYf00zNw8deZy8eShPSe8WldGmJuTYdKavuztg7+d
+fPjvHlY50kes9xyb9/Dgi8fe8LIeiCSIdTBCrLe8ueXe+/q3veP1ubmBsmfZwQjzefmewt1/3tl+j1fEWAMT0dJAIk5+/PLQrbtvvhvECOcDGaXXpe0NFENj
+DfcDmvMf+8GNH1677QWQI1jnUpJO6fDc49KnDSx3G3IcoPnQq70tL7W++yoRe86uiiPqT+cdlQ7MJer9c2Nk5Pezj74RacjsI2r0UCPT3vhraWIePZ2bR7H4
+ypzb7zr01JPfK0k80XhU2tJIT9lGIk5rhqprSiawJJnTDD2XWTKkasmRrKJvdp9ak0qe1/JyE6KnMnZ3eqrAik5PsnV0ekJz+QIPhG0JFyaxrdOFQWxpd70U
+m3tcL8SF7fG1anZI1ePrFH1YNeI9em6zqguJomZ+M6/qipHOAWrxhFooZozYYEEZVsf79dxoWk3F1qSzaUMOIme++5WxyyLjB38FcoTD7vloPnfNnMvxF0v/
+AvIXOezuQgwBiJgwbbcBNwPQYhseRXM4bYwUh1qTVbnskpsVY2tO3+z82iD6MIwx6AAceQLDUctDSfISkGv5TuY46v2IcoSv8rQatDuLuCUBnJgW0O0laPcM
+cSPtDQrIOV0C7aYgrm4HTlwhIO+0AbSrvtjWB5zYLJiaupVhDmh0If1j0APqXRgrEs7WanfSyOkA0IX9iI6/aDsxdXxOrAkX6rjeahtgNPUrusJnC4700KyU
+2ULZKHtFUCgJGaMgB/gAQAABxPpOADnIoxzlMG4wMhTdBABEEVzfA7OKzhgFgArhsILfhsNr4GLXwPBIrmBgCDgMeYwKzSqtUsimRJwPsiFGhqJbJs4PmUe0
+H7LqC7eQhWlT3PLQUcaXpOpXdIGoKjgZS4BtqReEdhcEK2cw4pY9QIx4MOBnkhomsRVGDMtO64hxZgQcQhuqi1HGcOAvIn9qZ5VslBWqLPHQoBoaZDXUvo7i
+mb63gN072xYDJy4U0Llqeq6W/0d79UJYTY7kujCsqaPGTHXOSvGyotRiaSXhTf0xhvxMOZ1SDAXrgcP6UhHjEzRVKys1JBG3UL54S+yqUIkphLSNyYxaLKLK
+/WX8pfwtK1xLWjXN96oLMIuVPKvhh1iw2lMJ2kOIKC8ATlxJDd+eOtAeMsQOauot1PDtsQLtKUK8lPbmCsKwanRhLK/nRse6MKZQWs0U0FYBLgtXi6XVasTh
+0mfno7HKUoUqEmrMOrmgc3LNdHJNPMpLOUSM0sAmtlARXsSjfOUspxlLayl1FIPAYbDU2frUWvWtErMZ8DM3JB9VJQ3JJ6BUQ6ossj8r1t+RyvBf8XWZmfQo
+dtOq1H/F1y4+N/8dsX7/zzs+xbV8Z6KoUV5HWV7b0zjaQ7d4bw9w4i7Ka3vMRnuqFscod7OU1/YcjfbYLCp0Wd9AF3l7UEZ7LhbX6latCDiTMNoDr9hBe23C
+eFZVCkVd9Vzp83puWFcLBXalN/O6mld0tRdiI0paK3ShOcXhrpSsHmxAKydAEkWtdUq00wsvcc7twQSA/ACP8hMcinZi7+8BkH/Mo/wkhyKHUeQAxANDAPIT
+PMpHOBR5jCKPKB6mBvYkj/KzHIqBYBQDiOLTVBcO8Sg/z6FYVRXFKgDxOaI8wqP8Sw7NnDtgYtgdZAExDDieVDIZVS+gABwKgKamaLmCmsyBoKUKWAMc1gCG
+C+ltKpUVMRgBjBEP46gSEDCsK4Y6c83xQVJBl/Pyn6/L6WwbI+6EPtPt1Ce1kg5PAvxX7pI6HBIaTqBCDXauyiHH7ZUUStfwKPd7Qmnt9QDyGh7l9RRKnBVK
+gxQL/TzKN3Bo6moynU+rGqBR4g6fJpNSxSTwqj5925rILuDm7zOczqN8ZO30nbnI+qgqKbI+AecrsuUFllds+WOPJcEqWKw4TYuwwKyk/kirTKMTcR48+gDk
+EI/yJVRTikZKMdQUsNdL/hk9MKtYfzwI5RUAPx6fU2UF+ExljUQxAPA/rqxUPGMFQ80XsBo4rJ6prgZmhaWys/eLKXX2ZeVCYFbZ/gC4kIGCvSENG+kcu3tc
+wo6xu4ddczquB0BOXD4EgLzYdhcABsS2bQBYJbbcBDA+omip3KZNZiqtq0mjVwE+k6HLwWhaTfWCoLj/EqhuUnVVS6oAZj6dVzNpTYV4illublXSRlob7oUw
++2ubyPlsNNI51MpyjeFhDfZX2GhLC7EdYGA+8jhwBbrxLDXjEMDAIlq/Et0KL7XhAoCBK2j9alrneRbV0nK2vpTWv0brgQALbKkDFwMMXEnrXejGtrSC0V9N
+69fQenV1FKsBpG5MAAx00foaWheEKHsRv5qtX0vr62g9GIxiEECSmf1raH09rdfURLEGQBrEToCBflq/ATlsq72Ni2ItgLSBObaeNlLIYSyZK2qGnSGl80bI
+L1/qPnd0OPmU73D/CFll1BGzSclkhpTkZkBHiFlIjqipYkYFTNlrsSF1uKjZ/+I5bV06qzoMJCCTG14Fgq5uRQQOEUpNnVaclxUK7KU/gHW9thNvO9WgUR7l
+nZ66tmMBgPxdHuU7PW1+F1HexqO8l0O0AkDcTWm7k0f5UTp9tMraIz1TpfJZDmObtdxWzfZDSOaLLgxjhuoAFc+ks2mjgHMA+3nEiPtpA5AWx6dyyCVwPoRY
+BNMhsj5ylIUQ+yDCqynrNdgFD8u6qhRymt2mpi6vzoFO6Qj6lKipct7OsQ801sl5zFo8u1lhTcmqrlG+iJ8OFlPx3wAAAP//n2i46Q==
 `

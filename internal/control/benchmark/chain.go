@@ -2,6 +2,7 @@ package benchmark
 
 import (
 	"context"
+	"fmt"
 
 	"capnproto.org/go/capnp/v3/exc"
 
@@ -22,6 +23,16 @@ func (r *run) PrepareChains(ctx context.Context) (outdated string, err error) {
 		return r.outdated(ctx, r.host.NewActor(ctx)), nil
 	}
 	return "", err
+}
+
+func (r *run) MeasureChains(ctx context.Context, op Operation, callers uint16, nanoseconds uint64, size uint32, steps uint8,
+	rate uint32) (Result, error) {
+	if !op.IsChain() || steps == 0 || steps > MaxSteps {
+		return Result{}, fmt.Errorf("want a chain of 1 to %d steps", MaxSteps)
+	}
+	return r.measure(ctx, callers, nanoseconds, size, rate, func(ctx context.Context, payload []byte) (Target, error) {
+		return r.chain(ctx, op, int(steps), payload)
+	})
 }
 
 // chain implements operation. Like a program, it keeps all references until the last call has returned.

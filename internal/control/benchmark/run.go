@@ -77,21 +77,27 @@ func (r *run) Shutdown() {
 }
 
 func (r *run) Measure(ctx context.Context, op Operation, callers uint16, nanoseconds uint64, size uint32, calls uint16,
-	rate uint32, steps uint8) (Result, error) {
+	rate uint32) (Result, error) {
+	if op > OperationProxiedReference || calls > MaxCalls {
+		return Result{}, fmt.Errorf("want a known operation, and at most %d calls", MaxCalls)
+	}
+	return r.measure(ctx, callers, nanoseconds, size, rate, func(ctx context.Context, payload []byte) (Target, error) {
+		return r.do(ctx, op, int(calls), payload)
+	})
+}
+
+// measure repeats an operation, whose calls carry a payload of size bytes.
+func (r *run) measure(ctx context.Context, callers uint16, nanoseconds uint64, size, rate uint32,
+	do func(ctx context.Context, payload []byte) (Target, error)) (Result, error) {
 	switch {
-	case op > OperationWaitingChain || callers == 0 || callers > MaxCallers || nanoseconds > uint64(MaxDuration):
-		return Result{}, fmt.Errorf("want a known operation, 1 to %d callers, and at most %v", MaxCallers, MaxDuration)
-	case uint64(callers)*uint64(size) > MaxBytes || calls > MaxCalls || rate > MaxRate:
-		return Result{}, fmt.Errorf("want at most %d bytes in flight, %d calls, and a rate of %d", MaxBytes, MaxCalls, MaxRate)
-	case op.IsChain() && (steps == 0 || steps > MaxSteps):
-		return Result{}, fmt.Errorf("want a chain of 1 to %d steps", MaxSteps)
+	case callers == 0 || callers > MaxCallers || nanoseconds > uint64(MaxDuration):
+		return Result{}, fmt.Errorf("want 1 to %d callers, and at most %v", MaxCallers, MaxDuration)
+	case uint64(callers)*uint64(size) > MaxBytes || rate > MaxRate:
+		return Result{}, fmt.Errorf("want at most %d bytes in flight, and a rate of at most %d", MaxBytes, MaxRate)
 	}
 	payload := make([]byte, size)
 	m := newMeasurement(int(callers), time.Duration(nanoseconds), int64(rate), func(ctx context.Context) (Target, error) {
-		if op.IsChain() {
-			return r.chain(ctx, op, int(steps), payload)
-		}
-		return r.do(ctx, op, int(calls), payload)
+		return do(ctx, payload)
 	})
 	m.vat, m.introducer = r.vat, r.introducerNode.ID
 	r.latest.Store(m)

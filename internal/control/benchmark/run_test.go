@@ -26,6 +26,7 @@ func TestBounds(t *testing.T) {
 		{op: OperationWaitingChain + 1, callers: 1},
 		{op: OperationPipelinedChain, callers: 1},
 		{op: OperationWaitingChain, callers: 1, steps: MaxSteps + 1},
+		{op: OperationWaitingChain, callers: MaxCallers + 1, steps: 1},
 		{callers: 0},
 		{callers: MaxCallers + 1},
 		{callers: 1, ns: uint64(MaxDuration) + 1},
@@ -33,9 +34,13 @@ func TestBounds(t *testing.T) {
 		{callers: 1, calls: MaxCalls + 1},
 		{callers: 1, rate: MaxRate + 1},
 	} {
-		_, err := new(run).Measure(t.Context(), c.op, c.callers, c.ns, c.size, c.calls, c.rate, c.steps)
+		_, err := new(run).Measure(t.Context(), c.op, c.callers, c.ns, c.size, c.calls, c.rate)
 		if err == nil || !strings.HasPrefix(err.Error(), "want ") {
 			t.Errorf("Measure(%+v) = %v", c, err)
+		}
+		_, err = new(run).MeasureChains(t.Context(), c.op, c.callers, c.ns, c.size, c.steps, c.rate)
+		if err == nil || !strings.HasPrefix(err.Error(), "want ") {
+			t.Errorf("MeasureChains(%+v) = %v", c, err)
 		}
 	}
 }
@@ -132,7 +137,7 @@ func TestLostHostEndsRow(t *testing.T) {
 		defer r.Shutdown()
 		lost := errors.New("the host is lost")
 		time.AfterFunc(time.Second, func() { _ = vat.Stop(context.Background(), v, direct, lost) })
-		got, err := r.Measure(t.Context(), OperationHandoff, 1, uint64(MaxDuration), 0, 0, 10, 0)
+		got, err := r.Measure(t.Context(), OperationHandoff, 1, uint64(MaxDuration), 0, 0, 10)
 		if err == nil || !strings.Contains(err.Error(), lost.Error()) {
 			t.Errorf("Measure() = %+v, %v", got, err)
 		}

@@ -42,7 +42,7 @@ func TestChainRoutes(t *testing.T) {
 			for op, wants := range map[benchmark.Operation][2]uint8{
 				benchmark.OperationPipelinedChain: {steps, 0}, benchmark.OperationWaitingChain: {0, steps},
 			} {
-				r, err := s.run.Measure(t.Context(), op, 1, 0, 16, 1, 0, steps)
+				r, err := s.run.MeasureChains(t.Context(), op, 1, 0, 16, steps, 0)
 				if got := [2]uint8{uint8(forwarded.Swap(0)), uint8(direct.Swap(0))}; err != nil || r.Count != 1 || got != wants {
 					t.Errorf("%v with %d steps: %+v, %v, and %d calls from Bob and from Alice, want %d", op, steps, r, err, got, wants)
 				}

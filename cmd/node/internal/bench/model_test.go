@@ -27,7 +27,7 @@ type modelCluster struct {
 
 	lacksChains    string // the node whose release has none
 	chainsFallBack bool   // With several callers, a quarter of the chains' references go through the introducer.
-	chainErr       error  // what Measure returns for a waiting chain
+	chainErr       error  // what MeasureChains returns for a waiting chain
 
 	limitAt, failAt uint16 // callers with which the introducer reaches a limit, and with which Measure returns err
 	err             error
@@ -36,7 +36,16 @@ type modelCluster struct {
 }
 
 func (m *modelCluster) Measure(_ context.Context, op benchmark.Operation, callers uint16, ns uint64, _ uint32, calls uint16,
-	rate uint32, steps uint8) (benchmark.Result, error) {
+	rate uint32) (benchmark.Result, error) {
+	return m.measure(op, callers, ns, calls, 0, rate)
+}
+
+func (m *modelCluster) MeasureChains(_ context.Context, op benchmark.Operation, callers uint16, ns uint64, _ uint32, steps uint8,
+	rate uint32) (benchmark.Result, error) {
+	return m.measure(op, callers, ns, 0, steps, rate)
+}
+
+func (m *modelCluster) measure(op benchmark.Operation, callers uint16, ns uint64, calls uint16, steps uint8, rate uint32) (benchmark.Result, error) {
 	if callers == m.failAt {
 		return benchmark.Result{}, m.err
 	}

@@ -30,7 +30,13 @@ func (b *runner) warmUp(ctx context.Context, l load) (Row, error) {
 }
 
 func (b *runner) measure(ctx context.Context, l load, d time.Duration) (Row, error) {
-	r, err := b.run.Measure(ctx, l.op, l.Callers, uint64(d), l.Size, l.Calls, l.Offered, l.Steps)
+	var r benchmark.Result
+	var err error
+	if l.op.IsChain() {
+		r, err = b.run.MeasureChains(ctx, l.op, l.Callers, uint64(d), l.Size, l.Steps, l.Offered)
+	} else {
+		r, err = b.run.Measure(ctx, l.op, l.Callers, uint64(d), l.Size, l.Calls, l.Offered)
+	}
 	if err != nil {
 		return Row{}, err
 	}
