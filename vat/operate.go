@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ func unknownID(id string) error { return fmt.Errorf("%.200q: %w", id, ErrUnknown
 // gets an error with the code [Interrupted] at once, and the method's context is canceled. A method that ignores its
 // context still blocks its object: use [Vat.RestartActor].
 func (v *Vat) Cancel(id string) error {
-	if strings.HasPrefix(id, "call/") {
+	if isCallID(id) {
 		for _, a := range v.activeCalls() {
 			if a.HasID(id) {
 				a.Cancel(session.Interrupt("the call was canceled in the callee's vat"))
@@ -92,10 +93,17 @@ func (v *Vat) notAnActor(id string) error {
 	switch {
 	case id == v.root.Id:
 		return errors.New("the vat itself ends only with its program")
-	case strings.HasPrefix(id, "call/"):
+	case isCallID(id):
 		return fmt.Errorf("%.200s is a call: it can only be canceled", id)
 	}
 	return unknownID(id)
+}
+
+// isCallID reports whether id has the form of the IDs in [Vat.RunningCalls].
+func isCallID(id string) bool {
+	serial, ok := strings.CutPrefix(id, "call/")
+	_, err := strconv.ParseUint(serial, 10, 64)
+	return ok && err == nil
 }
 
 func await(ctx context.Context, h *actors.Host, done <-chan struct{}) error {

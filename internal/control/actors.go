@@ -80,24 +80,28 @@ func (c *Commands) byIDOrName(typed string, do func(id string) error) (id string
 // WhyNoActor implements ControlServer.
 func (c *Commands) WhyNoActor(ctx context.Context, name string) (why string, _ error) {
 	vat.Go(ctx)
-	if object, found := c.Names.Held(name); found {
-		defer object.Release()
-		if host := vat.HostOf(c.Vat, object); host != c.Vat.ID() {
-			if member := c.Member.NameOf(host); member != "" {
-				return fmt.Sprintf("the object %q runs on the node %s: look for it in that node's vatnode tree", name, member), nil
-			}
-			return fmt.Sprintf("the object %q runs in the client %s, not on this node", name, host.Short()), nil
-		}
-		if err := health.Answers(ctx, object); err != nil {
-			reason := strings.TrimPrefix(vat.ReasonOf(err), "vatnet.capnp:Serving.check: ") // The user hasn't made that call.
-			return fmt.Sprintf("the object %q is gone, and only its program can publish another: %s", name, reason), nil
-		}
-		return fmt.Sprintf("the object %q is not an actor: if it forwards to one, give that actor's ID from vatnode tree", name), nil
-	}
 	known, cancel := context.WithCancel(ctx)
 	cancel() // A hint isn't worth waiting for other members.
-	if r := c.Names.Describe(known, name); r.State != names.Absent {
-		return fmt.Sprintf("%q is published by the node %s: give that node's --data", name, r.HolderName), nil
+	record := c.Names.Describe(known, name)
+	object, isHeld := c.Names.Held(name)
+	defer object.Release()
+	const gone = "the object %q is gone, and only its program can publish another: %s"
+	switch host := vat.HostOf(c.Vat, object); {
+	case isHeld && host == c.Vat.ID():
+		if err := health.Answers(ctx, object); err != nil {
+			reason := strings.TrimPrefix(vat.ReasonOf(err), "vatnet.capnp:Serving.check: ") // The user hasn't made that call.
+			return fmt.Sprintf(gone, name, reason), nil
+		}
+		return fmt.Sprintf("the object %q is not an actor: if it forwards to one, give that actor's ID from vatnode tree", name), nil
+	case record.State == names.Gone:
+		return fmt.Sprintf(gone, name, "vatnode lookup says why"), nil
+	case isHeld:
+		if member := c.Member.NameOf(host); member != "" {
+			return fmt.Sprintf("the object %q runs on the node %s: look for it in that node's vatnode tree", name, member), nil
+		}
+		return fmt.Sprintf("the object %q runs in the client %s, not on this node", name, host.Short()), nil
+	case record.State != names.Absent:
+		return fmt.Sprintf("%q is published by the node %s: give that node's --data", name, record.HolderName), nil
 	}
 	if c.isRunning("object/" + name) {
 		return fmt.Sprintf("%q is not a published name: the ID of the actor is object/%s", name, name), nil

@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/names"
 )
 
 // A touchyGreeter panics with any name that isn't empty.
@@ -82,7 +83,7 @@ func TestCommandsTakePublishedNames(t *testing.T) {
 		})
 	}
 	shop, other := nodes.Start("shop", deployed), nodes.Start("other")
-	for _, name := range []string{"desk", "floor/desk", "object/b", "obj"} {
+	for _, name := range []string{"desk", "floor/desk", "call/center", "object/b", "obj"} {
 		publishGreeter(t, shop, name, spawnTouchy(t, shop.Vat(), fmt.Sprint("a", len(name)), actors.Policy{}))
 	}
 	spawnTouchy(t, shop.Vat(), "b", actors.Policy{})
@@ -93,7 +94,9 @@ func TestCommandsTakePublishedNames(t *testing.T) {
 		publishGreeter(t, node, "group", spawnTouchy(t, node.Vat(), "member", actors.Policy{}), vatwork.InGroup())
 	}
 
-	for name, id := range map[string]string{"desk": "object/a4", "floor/desk": "object/a10", "pool": "object/workers", "group": "object/member", "object/b": "object/b"} {
+	for name, id := range map[string]string{
+		"desk": "object/a4", "floor/desk": "object/a10", "call/center": "object/a11", "pool": "object/workers", "group": "object/member", "object/b": "object/b",
+	} {
 		runAt(t, shop, exitOK, "", "restart", name)
 		wantRestarts(t, shop, id, 1)
 		if tree, _ := runAt(t, shop, exitOK, "", "tree", name); !strings.HasPrefix(tree, id+" ") {
@@ -125,6 +128,28 @@ func TestCommandsTakePublishedNames(t *testing.T) {
 		runAt(t, other, exitNotFound, "is not an id or a published name", command, "nothing")
 	}
 	wantRestarts(t, shop, "object/a4", 1)
+
+	if err := shop.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"desk", "borrowed"} { // No hint may send the user to a node that has left.
+		awaitGone(t, other, name)
+		runAt(t, other, exitNotFound, "is gone, and only its program can publish another", "restart", name)
+	}
+}
+
+func awaitGone(t *testing.T, node *vatwork.Node, name string) {
+	t.Helper()
+	directory := node.Directory()
+	defer directory.Release()
+	for r, err := range names.Watch(t.Context(), directory, name) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.State == names.Gone {
+			return
+		}
+	}
 }
 
 // exhaust makes g panic until it has stopped.
