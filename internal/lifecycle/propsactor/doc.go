@@ -33,7 +33,7 @@
 //   - isPanicking searches the stack for runtime.gopanic. protoactor must report a failure from the deferred function that has recovered.
 //   - Member.resumeStop and Member.abandon forge a Terminated. protoactor must finish a stop when it handles one, and no child is left.
 //   - mailboxOf reads a private field of actor.ActorProcess. A mailbox must still count its messages when the parent gets Terminated.
-//   - isInScheduler and isInActor search the stack for startTimer of package scheduler, and for the methods of actorContext.
+//   - isInScheduler and isInActor search the stack for the files of package scheduler, and for the methods of actorContext.
 //     isTick remembers the result by the stack's address, and so assumes that a goroutine's stack rarely moves.
 //   - guardForward recognizes protoactor's own context by its interfaces.
 package propsactor

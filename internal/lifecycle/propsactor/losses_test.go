@@ -114,15 +114,6 @@ func TestStopReportsMailboxesOfChildren(t *testing.T) {
 		synctest.Wait()
 		r.wantLosses(two, "in the parent's Stopping")
 	})
-	run(t, "delayed jobs that the parent forwards", func(r *rig) {
-		forward := func(c actor.Context) { c.Forward(r.below("child")) }
-		top := r.spawn(r.props("a", on{"Started": spawning("child", r.props("child", nil)), "slow": forward, "job": forward}))
-		for i, job := range []string{"slow", "job", "job"} {
-			scheduler.NewTimerScheduler(r.root).SendOnce(time.Duration(i)*time.Millisecond, top, job)
-		}
-		time.Sleep(3 * time.Millisecond)
-		r.wantLosses(two)
-	})
 	run(t, "jobs between ticks and filtered messages", func(r *rig) {
 		r.spawnWithChild(on{"long": func(actor.Context) { time.Sleep(30 * time.Second) }}, filter)
 		defer r.tick(r.below("child"))()
@@ -198,6 +189,7 @@ func TestStopIgnoresOtherMessages(t *testing.T) {
 			cancel := make(chan scheduler.CancelFunc, 1)
 			r.spawnWithChild(on{"tick": sleep, "Started": func(c actor.Context) {
 				timers := scheduler.NewTimerScheduler(c)
+				timers.SendOnce(time.Second, c.Self(), "once")
 				cancel <- timers.RequestRepeatedly(0, 100*time.Millisecond, c.Self(), "tick")
 			}})
 			return <-cancel

@@ -33,7 +33,7 @@ func IsOfProgram(msg any) bool {
 	return true
 }
 
-// isWork reports whether msg, which the calling goroutine sends to m, is work. A scheduler's ticks never are. Once the actor has
+// isWork reports whether msg, which the calling goroutine sends to m, is work. A scheduler's messages never are. Once the actor has
 // been poisoned, neither are those of other goroutines, such as tickers and remote's readers: the stop doesn't wait for them.
 func (m *Member) isWork(msg any) bool {
 	a, sender := m.actor, Receiving()
@@ -61,7 +61,7 @@ var (
 	siteSeed  = maphash.MakeSeed()
 )
 
-// isTick reports whether msg, which the calling goroutine sends, is a scheduler's tick.
+// isTick reports whether msg, which the calling goroutine sends, comes from a scheduler.
 func isTick(msg any) bool {
 	var local byte
 	site := maphash.Comparable(siteSeed, sendSite{uintptr(unsafe.Pointer(&local)), reflect.TypeOf(actor.UnwrapEnvelopeMessage(msg))})
@@ -87,8 +87,8 @@ func (m *Member) isRelaying(msg any) bool {
 	return (isSame || m.hasSeenStopping.Load()) && !m.mailbox.isCurrentWork()
 }
 
-// isInScheduler reports whether the calling goroutine is a repeating timer of protoactor's package scheduler. A message that is sent
-// once may be a delayed job or a retry. Inlining changes the names of closures, so the package is recognized by its file.
+// isInScheduler reports whether the calling goroutine is a timer of protoactor's package scheduler. It goes by the file of the goroutine's
+// first function, because inlining changes the names of closures.
 func isInScheduler() bool {
 	var callers [32]uintptr
 	n := runtime.Callers(5, callers[:]) // It begins with the caller of Member.SendUserMessage.
@@ -96,11 +96,7 @@ func isInScheduler() bool {
 		return false
 	}
 	pc := callers[n-2] - 1 // The last one is runtime.goexit.
-	first := runtime.FuncForPC(pc)
-	if !strings.Contains(first.Name(), "startTimer") {
-		return false
-	}
-	file, _ := first.FileLine(pc)
+	file, _ := runtime.FuncForPC(pc).FileLine(pc)
 	dir, _ := path.Split(file)
 	return strings.HasSuffix(dir, "/scheduler/") && strings.Contains(dir, "protoactor-go")
 }
