@@ -249,3 +249,29 @@ func TestWatchOfBrokenPromise(t *testing.T) {
 		})
 	}
 }
+
+// A busyUpload is a plain object whose Complete waits until it is canceled.
+type busyUpload struct{ idleUpload }
+
+func (busyUpload) Complete(ctx context.Context) error {
+	<-ctx.Done()
+	return nil
+}
+
+// TestWatchSkipsMailboxOfPlainObject expects an answer while the object is busy. A queued watch would delay the object's Shutdown
+// method, and no stop would wait for it.
+func TestWatchSkipsMailboxOfPlainObject(t *testing.T) {
+	inWorld(t, func(w *world) {
+		busy := dispenser(func() (files.Upload, error) { return files.NewUpload(busyUpload{}), nil })
+		carol, alice := w.startLoose("carol", offeringObject(files.NewFile(busy))), w.startLoose("alice")
+		all := alice.fetch("carol", 1)
+		ctx, cancel := context.WithCancel(w.Context())
+		defer cancel()
+		go func() { _ = all[0].Complete(ctx) }()
+		time.Sleep(time.Second)
+		w.wantReports(alice.watchAll(all), "", never)
+		if tree := carol.Tree().String(); strings.Count(tree, "  returned ") != 1 || strings.Count(tree, "  running ") != 1 {
+			w.Errorf("want a watch that has returned, beside the running call:\n%s", tree)
+		}
+	})
+}
