@@ -3,6 +3,7 @@ package stop_test
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -156,5 +157,34 @@ func TestServiceCloseWaitsForGrace(t *testing.T) {
 		offer()
 		s.closeWithin(53*time.Second, service)
 		s.must(<-done)
+	})
+}
+
+// TestStopAwaitsCanceledCallOfPublishedObject closes a node while a plain object cleans up after a caller that has given up.
+func TestStopAwaitsCanceledCallOfPublishedObject(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		var hasRolledBack, hasShutDown atomic.Bool
+		work := func(ctx context.Context) error {
+			<-ctx.Done()
+			time.Sleep(3 * time.Second)
+			hasRolledBack.Store(true)
+			return ctx.Err()
+		}
+		host, caller := s.Start("host"), s.Start("caller")
+		x := jobapi.NewJob(savingJob{&job{work: work}, func() { hasShutDown.Store(true) }})
+		s.must(vatwork.Publish(s.Context(), host, "job", x))
+		x.Release()
+		remote, err := vatwork.Lookup[jobapi.Job](s.Context(), caller, "job")
+		s.must(err)
+		defer remote.Release()
+		ctx, cancel := context.WithTimeout(s.Context(), time.Second)
+		defer cancel()
+		if err := remote.Start(ctx, 1, 0); err == nil {
+			s.Fatal("the call has succeeded")
+		}
+		time.Sleep(100 * time.Millisecond)
+		if err := host.Close(); err != nil || !hasRolledBack.Load() || !hasShutDown.Load() {
+			s.Errorf("Close() = %v; the method has returned: %v; Shutdown has run: %v", err, hasRolledBack.Load(), hasShutDown.Load())
+		}
 	})
 }
