@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"context"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,8 +18,11 @@ import (
 // TestThreeParties shows the handoff of the README on the recipient's page, with the messages of all three vats in causal
 // order. While the link from the introducer to the host is held, the page says which messages are on their way.
 func TestThreeParties(t *testing.T) {
-	bob, bobAPI := threeparty.NewBob(nil)
-	s := newScene(t, map[string]capnp.Client{"bob": capnp.Client(bobAPI), "carol": capnp.Client(threeparty.NewCarol(nil))})
+	// The messages depend on when the methods return. So foo waits until bar is pipelined, and bar until its result is handed over.
+	pipelined, handedOver := make(chan struct{}), make(chan struct{})
+	bob, bobAPI := threeparty.NewBob(func(context.Context, string) { <-pipelined })
+	carol := threeparty.NewCarol(func(context.Context, string) { <-handedOver })
+	s := newScene(t, map[string]capnp.Client{"bob": capnp.Client(bobAPI), "carol": capnp.Client(carol)})
 	if err := bob.Start(t.Context(), s.vats["bob"], idOf("carol")); err != nil {
 		t.Fatal(err)
 	}
@@ -29,11 +33,14 @@ func TestThreeParties(t *testing.T) {
 		s.pages[name].viewers.look(viewer{"handoffs", true}) // The page of alice asks them, too, but maybe later.
 	}
 	promises, accepts := s.messages("alice", isPromise), s.messages("alice", func(l trace.Line) bool { return l.Msg == "accept" })
+	bars := s.messages("alice", isBar)
 	var alice threeparty.Alice
 	defer alice.Release()
 	if err := alice.Ask(t.Context(), s.vats["alice"], idOf("bob"), "first"); err != nil {
 		t.Fatal(err)
 	}
+	<-bars
+	close(pipelined)
 	<-promises // of foo
 	<-promises // of bar
 	link := s.memory.Link(idOf("bob"), idOf("carol"))
@@ -41,7 +48,6 @@ func TestThreeParties(t *testing.T) {
 	bob.Resolve()
 	<-accepts
 	<-accepts
-	bars := s.messages("alice", isBar)
 	used := make(chan error, 1)
 	go func() {
 		_, err := alice.Use(t.Context(), "water", "second")
@@ -58,20 +64,26 @@ func TestThreeParties(t *testing.T) {
 		return len(links) == 1 && links["bob to carol"]
 	})
 	link.Free()
+	<-promises // of the Accept of bar's result
+	close(handedOver)
 	if err := <-used; err != nil {
 		t.Fatal(err)
 	}
-	isDone := func(d *handoffs.Diagram) bool { return d.Handoffs[0].Outcome == handoffs.Done && len(d.Steps) == 22 }
+	isDone := func(d *handoffs.Diagram) bool { return d.Handoffs[0].Outcome == handoffs.Done && len(d.Steps) == 23 }
 	told := p.waitForHandoff(t, "alice calls foo", isDone)
 	var words []string
 	for _, x := range told.Steps {
 		words = append(words, stepWords(x))
 	}
+	// Carol's messages to Bob and those to Alice are on different connections, and so in no order with each other.
+	const provide = "alice calls foo\n.*bob returns a promise\n.*bob tells carol to provide the object to alice\n.*"
+	const forward = "alice calls bar, pipelined on foo\n.*bob returns a promise\n.*bob forwards the call of bar to carol. The result is for alice\n.*"
+	const handOver = "carol hands the object over. alice now calls carol directly\n.*"
 	for _, order := range []string{
-		"alice calls foo\n.*bob returns a promise\n.*bob tells carol to provide the object to alice\n.*carol confirms that alice has claimed the object\n" +
-			".*carol hands the object over. alice now calls carol directly\n.*carol answers bar",
-		"alice calls bar, pipelined on foo\n.*bob returns a promise\n.*bob forwards the call of bar to carol. The result is for alice\n" +
-			".*carol keeps the result for alice\n.*carol hands the object over. alice now calls carol directly\n.*carol answers creek",
+		provide + "carol confirms that alice has claimed the object",
+		provide + handOver + "carol answers bar",
+		forward + "carol keeps the result for alice",
+		forward + handOver + "carol resolves the promise\n.*carol answers creek",
 	} {
 		if !regexp.MustCompile("(?s)" + order).MatchString(strings.Join(words, "\n")) {
 			t.Errorf("the steps are %q, want them to match %q", words, order)
