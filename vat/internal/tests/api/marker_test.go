@@ -38,11 +38,14 @@ func TestMarkerAtLimit(t *testing.T) {
 				alice.connected("carol")
 
 				w.link("carol", "alice").Hold()
+				w.link("alice", "bob").Hold() // Bob must not answer the first Kept before the second is pipelined on it.
 				kept, release := ofBob.Kept(ctx, nil)
 				defer release()
 				inner, release := kept.Probe().Kept(ctx, nil)
 				defer release()
 				result := inner.Probe()
+				synctest.Wait()
+				w.link("alice", "bob").Free()
 				synctest.Wait()
 				w.link("alice", "bob").Hold()
 				var waits []func() error
