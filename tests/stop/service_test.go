@@ -160,7 +160,7 @@ func TestServiceCloseWaitsForGrace(t *testing.T) {
 	})
 }
 
-// TestStopAwaitsCanceledCallOfPublishedObject closes a node while a plain object cleans up after a caller that has given up.
+// TestStopAwaitsCanceledCallOfPublishedObject checks that Close waits for a method that is still running after its call timed out.
 func TestStopAwaitsCanceledCallOfPublishedObject(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
 		var hasRolledBack, hasShutDown atomic.Bool

@@ -18,7 +18,8 @@ import (
 // TestThreeParties shows the handoff of the README on the recipient's page, with the messages of all three vats in causal
 // order. While the link from the introducer to the host is held, the page says which messages are on their way.
 func TestThreeParties(t *testing.T) {
-	// The messages depend on when the methods return. So foo waits until bar is pipelined, and bar until its result is handed over.
+	// Block both methods to make the message sequence deterministic: foo until Alice has sent bar, and bar until Alice has
+	// a promise for its result.
 	pipelined, handedOver := make(chan struct{}), make(chan struct{})
 	bob, bobAPI := threeparty.NewBob(func(context.Context, string) { <-pipelined })
 	carol := threeparty.NewCarol(func(context.Context, string) { <-handedOver })
@@ -75,7 +76,7 @@ func TestThreeParties(t *testing.T) {
 	for _, x := range told.Steps {
 		words = append(words, stepWords(x))
 	}
-	// Carol's messages to Bob and those to Alice are on different connections, and so in no order with each other.
+	// Carol's messages to Bob and to Alice use different connections and can interleave, so each pattern checks only one of them.
 	const provide = "alice calls foo\n.*bob returns a promise\n.*bob tells carol to provide the object to alice\n.*"
 	const forward = "alice calls bar, pipelined on foo\n.*bob returns a promise\n.*bob forwards the call of bar to carol. The result is for alice\n.*"
 	const handOver = "carol hands the object over. alice now calls carol directly\n.*"

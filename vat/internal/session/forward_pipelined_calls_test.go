@@ -6,8 +6,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// TestMarkerWaitsForEndOfRead receives the callee's answers to a call, and to one that was pipelined on it. If they are in one read,
-// no marker is sent. In either case, the second answer lets the next call go to the callee.
+// TestMarkerWaitsForEndOfRead checks that no marker is sent if the ThirdPartyAnswers for two pipelined calls arrive in one read,
+// and that one is sent if they arrive in two. In both cases, the next call must go directly to the callee.
 func TestMarkerWaitsForEndOfRead(t *testing.T) {
 	for reads := 1; reads <= 2; reads++ {
 		b := newTestbed()
