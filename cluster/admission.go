@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/clientmark"
+	"github.com/vatwork/vatwork/internal/base/clientmark"
 	"github.com/vatwork/vatwork/transport"
 )
 

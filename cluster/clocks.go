@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 )
 
 // maxSkew is how far two members' clocks may differ without a warning. It is well above the time that an exchange may take.

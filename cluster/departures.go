@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 )
 
 const maxDepartures = 64 // vats that have just left, in one full exchange; beyond: members that join later don't learn of the earliest

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/internal/limit/handshakes"
+	"github.com/vatwork/vatwork/internal/base/handshakes"
 )
 
 // memberlist accepts any number of streams, and reads up to 20 MB of each before it knows whether the sender

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 )
 
 // enter joins the cluster by the addresses of Join.

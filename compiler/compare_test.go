@@ -22,7 +22,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/stream"
 
 	"github.com/vatwork/vatwork/compiler/syntax"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 var (

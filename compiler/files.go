@@ -14,8 +14,8 @@ import (
 	"syscall"
 
 	"github.com/vatwork/vatwork/compiler/syntax"
-	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/osutil"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 //go:embed std/*.capnp std/capnp

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 )
 
 // Messages and reminders are retried forever, so no caller sees their errors. A simulation names those that are still failing

@@ -18,8 +18,8 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
-	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 	"github.com/vatwork/vatwork/internal/sim/simnet"
 	"github.com/vatwork/vatwork/vat/kernel"
 )

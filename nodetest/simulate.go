@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
-	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 	"github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/internal/sim/memdb"
 	"github.com/vatwork/vatwork/saved/database"

@@ -13,8 +13,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 	"github.com/vatwork/vatwork/internal/node/telemetry"
-	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/vat"
 )
 

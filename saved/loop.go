@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // loop adapts an iteration that reads the store in pages, so that a method can write in its body.

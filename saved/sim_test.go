@@ -18,7 +18,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	simulator "github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/internal/sim/simnet"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/vatwork/vatwork/internal/limit/bytesize"
+	"github.com/vatwork/vatwork/internal/bytesize"
 )
 
 // A size is a number of bytes in a setting, such as 512MiB.

@@ -12,8 +12,8 @@ import (
 	"github.com/BurntSushi/toml"
 	"github.com/spf13/pflag"
 
-	"github.com/vatwork/vatwork/internal/osutil/strict"
-	"github.com/vatwork/vatwork/internal/osutil/textfile"
+	"github.com/vatwork/vatwork/internal/base/osutil/strict"
+	"github.com/vatwork/vatwork/internal/base/osutil/textfile"
 )
 
 const prefix = "VATNODE_"

@@ -18,9 +18,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
-	"github.com/vatwork/vatwork/internal/vatnet"
 	"github.com/vatwork/vatwork/transport/internal/frames"
 	"github.com/vatwork/vatwork/transport/internal/frames/frametest"
 )

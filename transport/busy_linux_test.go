@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vatwork/vatwork/internal/inframe"
+	"github.com/vatwork/vatwork/internal/base/inframe"
 )
 
 // needByteCounts skips the test if TCP_INFO doesn't count bytes, as under qemu-user. It uses sockets of its own, so a bug in SampleLink skips nothing.

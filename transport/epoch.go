@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil"
 )
 
 // NextEpoch returns a value for Config.Epoch, and saves it in the file at path. The epoch is the time in nanoseconds,

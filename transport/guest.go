@@ -3,8 +3,8 @@ package transport
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/clientmark"
-	"github.com/vatwork/vatwork/internal/limit/budget"
+	"github.com/vatwork/vatwork/internal/base/budget"
+	"github.com/vatwork/vatwork/internal/base/clientmark"
 )
 
 // A Guest is a connection whose peer presented a ticket (see Config.Ticket) or was introduced (see AsGuest).

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vatwork/vatwork/internal/twoparty"
+	"github.com/vatwork/vatwork/internal/base/twoparty"
 )
 
 // probing has the options of a socket for probes, in seconds.

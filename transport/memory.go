@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/vatwork/vatwork/internal/vatid"
+	"github.com/vatwork/vatwork/internal/base/vatid"
 	"github.com/vatwork/vatwork/transport/internal/frames"
 )
 

@@ -6,8 +6,8 @@ import (
 	"net"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/base/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 )
 
 const (

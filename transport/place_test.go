@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil"
 )
 
 // socketPath returns a path for a Unix socket, in a new folder with a short name.

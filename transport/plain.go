@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/vatwork/vatwork/internal/vatid"
+	"github.com/vatwork/vatwork/internal/base/vatid"
 )
 
 // ListenPlain creates the network for the vat "plain:<name>". It doesn't use TLS, so peers can claim any name. It

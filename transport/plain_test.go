@@ -7,7 +7,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/vatid"
+	"github.com/vatwork/vatwork/internal/base/vatid"
 )
 
 func TestPlainKeepsToLoopback(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/syncutil"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
 )
 
 // refusalLines is how often a message is logged in a minute, at most.

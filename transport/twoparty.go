@@ -4,7 +4,7 @@ import (
 	"net"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/twoparty"
+	"github.com/vatwork/vatwork/internal/base/twoparty"
 	"github.com/vatwork/vatwork/transport/internal/frames"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )

@@ -10,10 +10,10 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/base/twoparty"
+	"github.com/vatwork/vatwork/internal/base/vatid"
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
-	"github.com/vatwork/vatwork/internal/twoparty"
-	"github.com/vatwork/vatwork/internal/vatid"
-	"github.com/vatwork/vatwork/internal/vatnet"
 )
 
 // socketPair returns both ends of a connection over network.

@@ -4,7 +4,7 @@ import (
 	"crypto/ed25519"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/vatid"
+	"github.com/vatwork/vatwork/internal/base/vatid"
 )
 
 // MaxNameBytes, which is 64, limits a vat's name, in a plain ID or in Hello.Name.

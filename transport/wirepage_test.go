@@ -6,8 +6,8 @@ import (
 	"flag"
 	"testing"
 
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/internal/testutil/wirepage"
-	"github.com/vatwork/vatwork/internal/vatnet"
 )
 
 var updatePage = flag.Bool("update", false, "rewrite the examples of BYTES.md")

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
 )
 
 // TestPrivateErrors writes an error for a page, which must not read where the database is.

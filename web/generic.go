@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // use returns the declaration n with the type arguments of a Go type. Only the name of the type tells them, as in

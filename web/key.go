@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/vat"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
-	"github.com/vatwork/vatwork/internal/osutil/sendqueue"
+	"github.com/vatwork/vatwork/internal/base/osutil/sendqueue"
+	"github.com/vatwork/vatwork/internal/base/stop"
 )
 
 // lastPing is the payload of the ping that follows the last message of a stop. Its answer proves that the page has got them all.

@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/base/stop"
 )
 
 // An outbox has the messages that the page has still to get. Any goroutine may send, and one calls next.

@@ -15,8 +15,8 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
-	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
 )
 
 // Each page's own limits allow tens of megabytes of unawaited results (see evict.go), so idle tabs would fill Limits.TotalBytes.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 )
 
 // ConstructorKey is the context key of a *Scope whose constructor is running.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/core/mailbox"
 )
 
 const maxQueuedDo = 1 << 16 // queued functions of Actor.Do per instance; beyond: Do waits

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	lazy "github.com/vatwork/vatwork/internal/lifecycle/dormant"
+	lazy "github.com/vatwork/vatwork/internal/core/dormant"
 )
 
-// This file has the transitions into and out of the state dormant. Package internal/lifecycle/dormant documents its methods.
+// This file has the transitions into and out of the state dormant. Package internal/core/dormant documents its methods.
 
 const lazyShutdownLimit = 30 * time.Second // how long a call waits for a persisted object's Shutdown; beyond: the object is reactivated anyway
 

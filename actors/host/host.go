@@ -12,10 +12,10 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	"github.com/vatwork/vatwork/internal/errcode"
-	lazy "github.com/vatwork/vatwork/internal/lifecycle/dormant"
-	"github.com/vatwork/vatwork/internal/lifecycle/propsactor"
-	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/base/propsactor"
+	lazy "github.com/vatwork/vatwork/internal/core/dormant"
+	"github.com/vatwork/vatwork/internal/core/mailbox"
 )
 
 // Config configures an actor. Each vat.SpawnOption modifies it.

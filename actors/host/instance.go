@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/syncutil"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
 )
 
 // An Instance is the state of an actor from one call of its constructor until it restarts or stops.

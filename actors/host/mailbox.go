@@ -10,8 +10,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/errcode"
-	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/core/mailbox"
 )
 
 const defaultCalls, defaultBytes = mailbox.DefaultCalls, mailbox.DefaultBytes

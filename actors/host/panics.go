@@ -6,8 +6,8 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/errcode"
-	"github.com/vatwork/vatwork/internal/syncutil"
+	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
 )
 
 // ofCapnp begins the names of all functions of go-capnp.

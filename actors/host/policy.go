@@ -8,7 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 )
 
 // withDefaults checks p, and fills its zero numbers and durations from d.

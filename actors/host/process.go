@@ -5,7 +5,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/propsactor"
+	"github.com/vatwork/vatwork/internal/base/propsactor"
 )
 
 // A process is a Host as protoactor sees it: messages to the actor's PID arrive here. It replaces protoactor's own

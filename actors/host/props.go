@@ -5,10 +5,10 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/propsactor"
+	"github.com/vatwork/vatwork/internal/base/propsactor"
 )
 
-// A propsHost is a Host whose child is the protoactor actor of vat.SpawnProps. Package internal/lifecycle/propsactor documents
+// A propsHost is a Host whose child is the protoactor actor of vat.SpawnProps. Package internal/base/propsactor documents
 // its methods.
 type propsHost Host
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/vatwork/vatwork/compiler"
 	"github.com/vatwork/vatwork/compiler/syntax"
-	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil"
 )
 
 // commands are the words that can follow "vatgen".

@@ -8,7 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/code"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 const (

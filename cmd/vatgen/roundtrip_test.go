@@ -17,7 +17,7 @@ import (
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/code"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/testutil/all"
 	"github.com/vatwork/vatwork/vat/ref"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil"
 )
 
 // TestMain runs the program if the test starts this binary again. That is quicker than building it.

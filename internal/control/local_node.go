@@ -4,7 +4,7 @@ import (
 	"context"
 	"net"
 
-	"github.com/vatwork/vatwork/internal/metadata"
+	"github.com/vatwork/vatwork/internal/core/metadata"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )

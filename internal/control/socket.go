@@ -15,9 +15,9 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/base/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 	"github.com/vatwork/vatwork/internal/node/datadir"
-	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/kernel"

@@ -5,8 +5,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/builtincall"
 	"github.com/vatwork/vatwork/internal/control/benchmark"
+	"github.com/vatwork/vatwork/internal/core/builtincall"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/trace"
 )

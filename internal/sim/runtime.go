@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 )
 
 var tuning struct {

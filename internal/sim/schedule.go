@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 )
 
 // A Schedule injects random faults. It plans all of them in advance, so their kinds and times depend only on the seed,

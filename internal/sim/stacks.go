@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 )
 
 // A goroutine is one entry of runtime.Stack.

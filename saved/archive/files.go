@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/vatwork/vatwork/internal/api/diskkey"
-	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/syncutil/stack"
+	"github.com/vatwork/vatwork/internal/base/syncutil/stack"
 )
 
 // An operation runs statements over one connection. It must be safe to repeat. It may also outlive its caller, who has stopped waiting: so it returns its

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 )
 
 var errAlwaysInTransaction error = permanent{errors.New("the driver runs all statements in a transaction, " +

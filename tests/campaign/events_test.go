@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 	api "github.com/vatwork/vatwork/tests/campaign/campaignapi"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	api "github.com/vatwork/vatwork/tests/campaign/campaignapi"
 	"github.com/vatwork/vatwork/vat"
 )

@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/schemas"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	. "github.com/vatwork/vatwork/internal/testutil/all"
 )
 

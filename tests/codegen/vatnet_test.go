@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/compiler"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // TestSchemaForAll checks that the schema in package transport is the one that package vatnet is generated
@@ -18,8 +18,8 @@ func TestSchemaForAll(t *testing.T) {
 		}
 		return string(text)
 	}
-	if read("internal/vatnet/vatnet.capnp") != read("transport/vatnet.capnp")+read("internal/vatnet/go.annotations") {
-		t.Error("internal/vatnet/vatnet.capnp is not what go generate makes of transport/vatnet.capnp")
+	if read("internal/base/vatnet/vatnet.capnp") != read("transport/vatnet.capnp")+read("internal/base/vatnet/go.annotations") {
+		t.Error("internal/base/vatnet/vatnet.capnp is not what go generate makes of transport/vatnet.capnp")
 	}
 	result, err := compiler.Config{}.Compile("../../transport/vatnet.capnp")
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	"github.com/vatwork/vatwork/internal/subprocess"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors/host"
 	"github.com/vatwork/vatwork/examples/api/ticker"
-	"github.com/vatwork/vatwork/internal/capability/follow"
+	"github.com/vatwork/vatwork/internal/follow"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/kernel"

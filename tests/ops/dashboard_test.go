@@ -21,8 +21,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
-	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/internal/sim/memdb"
 	"github.com/vatwork/vatwork/internal/testutil/browser"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"

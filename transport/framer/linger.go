@@ -1,8 +1,8 @@
 package framer
 
 import (
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
-	"github.com/vatwork/vatwork/internal/osutil/sendqueue"
+	"github.com/vatwork/vatwork/internal/base/osutil/sendqueue"
+	"github.com/vatwork/vatwork/internal/base/stop"
 )
 
 // linger runs when the peer hasn't closed an aborted connection within CloseGrace. A vat that stops gracefully waits here while

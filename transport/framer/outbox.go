@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/vatwork/vatwork/internal/limit/budget"
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/budget"
+	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/internal/frames"
 )

@@ -3,7 +3,7 @@ package kernel
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/shutdown"
 	"github.com/vatwork/vatwork/vat/internal/topic"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/syncutil"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
 )
 
 // A name that is not found is logged twice. The first line is only information, because a host may take that long to restart.

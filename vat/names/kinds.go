@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
 )
 
 // recentKinds records when another member's record for a kind of durable objects last changed, by name. A node that restarts has no

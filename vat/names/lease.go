@@ -5,8 +5,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/errcode"
-	"github.com/vatwork/vatwork/internal/vatnet"
+	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 )
 
 // This file tells reconnecting references that their name leads to another object. The former holder watches the name for

@@ -7,9 +7,9 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/errcode"
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
-	"github.com/vatwork/vatwork/internal/vatnet"
+	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/vat/kernel"
 )
 

@@ -10,8 +10,8 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
 
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
-	"github.com/vatwork/vatwork/internal/vatid"
-	"github.com/vatwork/vatwork/internal/vatnet"
+	"github.com/vatwork/vatwork/internal/base/vatid"
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 )
 
 // A builder writes one message. Its methods end the test on an error.

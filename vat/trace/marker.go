@@ -1,6 +1,6 @@
 package trace
 
-import "github.com/vatwork/vatwork/internal/builtincall"
+import "github.com/vatwork/vatwork/internal/core/builtincall"
 
 // textsOf returns the text of each message. Unlike Line.text, it knows which call a Return answers, so the normal answer to a marker
 // doesn't read as a failure.

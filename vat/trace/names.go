@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // maxInterfaces bounds the memory for interfaces that do not exist, which a peer can call.

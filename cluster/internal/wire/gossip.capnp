@@ -5,7 +5,7 @@
 # metadata of its member is an Announcement. User messages and the user state of a full exchange are Messages.
 # All are in the standard stream framing. The payload of an answer to a probe is the id of the vat, as in signatures.
 
-using Net = import "/internal/vatnet/vatnet.capnp";
+using Net = import "/internal/base/vatnet/vatnet.capnp";
 
 struct Announcement {
   # A vat's statement of where it is. At most 512 bytes.

@@ -8,8 +8,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
-	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // ofCommand is the name of a capability that the command itself hosts. The object prints its calls.

@@ -15,8 +15,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
-	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // A sentCall is a call whose results may not have arrived.

@@ -9,9 +9,9 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
-	"github.com/vatwork/vatwork/internal/schema/types"
-	"github.com/vatwork/vatwork/internal/vatnet"
 )
 
 // A catalog has the schemas of the objects that a command uses: those in the file of --schema, and those that the vats of the objects tell.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/vatnet"
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 )
 
 // A described is an object that has an empty schema for each id.

@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/internal/schema/schematext"
-	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/settings"
 	"github.com/vatwork/vatwork/vat/names"
 )

@@ -10,7 +10,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/osutil/textfile"
+	"github.com/vatwork/vatwork/internal/base/osutil/textfile"
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/compiler"
-	"github.com/vatwork/vatwork/internal/osutil/textfile"
+	"github.com/vatwork/vatwork/internal/base/osutil/textfile"
 )
 
 // maxRequest is many times the size of the largest schemas.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil"
 	"github.com/vatwork/vatwork/settings"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/mermaid"
+	"github.com/vatwork/vatwork/internal/core/mermaid"
 	"github.com/vatwork/vatwork/transport"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/builtincall"
+	"github.com/vatwork/vatwork/internal/core/builtincall"
 	"github.com/vatwork/vatwork/internal/node/dashboard/handoffs"
 	"github.com/vatwork/vatwork/vat/trace"
 )

@@ -8,7 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/examples/threeparty"
-	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
 )
 
 // TestInsightFlood asks for references without pause. The vat collects them far less often.

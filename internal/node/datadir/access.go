@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/base/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil/strict"
+	"github.com/vatwork/vatwork/internal/base/osutil/textfile"
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/osutil/strict"
-	"github.com/vatwork/vatwork/internal/osutil/textfile"
 	"github.com/vatwork/vatwork/transport"
 )
 

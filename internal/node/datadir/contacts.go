@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil"
 )
 
 // Contacts returns the gossip addresses that an earlier run has saved for the same seeds. A node with other seeds

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/base/osutil"
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // Expulsions returns the expulsions of an earlier run, or nil. They are kept in case the whole cluster stops.

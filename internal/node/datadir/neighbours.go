@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/osutil/strict"
+	"github.com/vatwork/vatwork/internal/base/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil/strict"
 	"github.com/vatwork/vatwork/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil"
 )
 
 // Owners returns what SaveOwners saved in an earlier run, or nil.

@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/vatwork/vatwork/internal/base/osutil"
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // TokenFile returns the path of the dashboard's default token, and creates it if it is missing.

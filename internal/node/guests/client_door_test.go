@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
 	"github.com/vatwork/vatwork/transport"
 )
 

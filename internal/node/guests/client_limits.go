@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/limit/peerlimits"
+	"github.com/vatwork/vatwork/internal/core/peerlimits"
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"

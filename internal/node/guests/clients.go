@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/vatwork/vatwork/internal/limit/budget"
+	"github.com/vatwork/vatwork/internal/base/budget"
 	"github.com/vatwork/vatwork/transport"
 )
 

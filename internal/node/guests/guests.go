@@ -11,7 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/limit/budget"
+	"github.com/vatwork/vatwork/internal/base/budget"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/kernel"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/clientmark"
+	"github.com/vatwork/vatwork/internal/base/clientmark"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/kernel"
 )

@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/vatwork/vatwork/internal/vatnet"
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
 )
 
 // Handle adds the pages for health checks to a web server.

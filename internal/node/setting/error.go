@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/osutil/strict"
+	"github.com/vatwork/vatwork/internal/base/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil/strict"
 )
 
 // An Error says which settings are wrong, and what to do about each.

@@ -9,7 +9,7 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/core/capability/meter"
 )
 
 // samplingOfEnvironment describes the sampler that the SDK makes from OTEL_TRACES_SAMPLER, so that most unsampled calls never

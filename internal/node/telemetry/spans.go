@@ -18,7 +18,7 @@ import (
 	collectorpb "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 )
 
 // The retry and size limits are those of OpenTelemetry's exporters.

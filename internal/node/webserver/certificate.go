@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/base/osutil/textfile"
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
 // maxBytes is the size of the largest file that is read.

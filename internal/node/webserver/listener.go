@@ -4,8 +4,8 @@ import (
 	"context"
 	"net"
 
-	"github.com/vatwork/vatwork/internal/limit/handshakes"
-	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/base/handshakes"
+	"github.com/vatwork/vatwork/internal/base/osutil"
 )
 
 // MaxConns is lower if the process may open few files.

@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/base/osutil"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/osutil/machine"
-	"github.com/vatwork/vatwork/internal/syncutil"
 )
 
 // An Endpoint is a setting that says where to serve some pages.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 )
 
 // PrintSignInLink shows a link to the server of a setting if the process has a terminal. The link is a secret, so it bypasses the log,

@@ -5,7 +5,7 @@ import (
 
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // fieldOptions are what the annotations of json.capnp say about a field. Only commands use them.

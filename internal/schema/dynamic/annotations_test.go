@@ -8,8 +8,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/schematext"
-	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // annotated is the type id of Annotated in testdata/annotated.capnp.

@@ -9,8 +9,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
-	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // CapnWeb is the JSON of pages: see package web.

@@ -8,7 +8,7 @@ import (
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // A Codec has the types of a schema, for Readers and Writers of one dialect. It reads each type when it is first needed.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/examples/stream/files"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
-	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
-	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // This file finds the JSON to show to a user whose parameters aren't JSON. It only makes errors: a guess is never sent.

@@ -9,9 +9,9 @@ import (
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
 	"github.com/vatwork/vatwork/internal/schema/schematext"
-	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // request returns a CodeGeneratorRequest with one node.

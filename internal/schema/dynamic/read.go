@@ -8,8 +8,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
-	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // A Reader reads values of a text into a new message.

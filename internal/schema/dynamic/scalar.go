@@ -15,8 +15,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
-	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // bits returns the bits of a value that is no pointer.

@@ -7,9 +7,9 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
 	"github.com/vatwork/vatwork/internal/schema/schematext"
-	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // valuesID is the type id of Values in testdata/values.capnp.

@@ -12,7 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 	"capnproto.org/go/capnp/v3/std/capnp/stream"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // File returns a schema file that declares interfaces and all types that they use.

@@ -11,7 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 
 	"github.com/vatwork/vatwork/compiler"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	"github.com/vatwork/vatwork/internal/node/health"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/database"
 )
 

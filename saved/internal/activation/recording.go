@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 )
 
 var errOuterContext = errors.New("saved: Send: its function has used the method's context: use the one that the function is given")

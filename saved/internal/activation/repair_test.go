@@ -7,8 +7,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
-	"github.com/vatwork/vatwork/internal/syncutil/lock"
+	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
+	"github.com/vatwork/vatwork/internal/core/dormant"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 )
 

@@ -3,7 +3,7 @@ package activation
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/syncutil"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )

@@ -3,7 +3,7 @@ package exception
 import (
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
 )
 
 // Failed returns an error that makes retries useless.

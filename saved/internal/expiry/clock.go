@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
-	"github.com/vatwork/vatwork/internal/syncutil/lock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/expiry"
 	"github.com/vatwork/vatwork/saved/internal/lease"

@@ -14,9 +14,9 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
-	"github.com/vatwork/vatwork/internal/syncutil"
-	"github.com/vatwork/vatwork/internal/syncutil/lock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
+	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
 )
 
 // Config configures a Keeper.

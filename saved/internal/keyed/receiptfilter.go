@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/diskkey"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 

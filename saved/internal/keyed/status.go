@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
-	"github.com/vatwork/vatwork/internal/syncutil/lock"
 	"github.com/vatwork/vatwork/vat/kernel"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/diskkey"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
-	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
-	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
+	"github.com/vatwork/vatwork/internal/core/dormant"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/diskkey"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
-	"github.com/vatwork/vatwork/internal/syncutil/lock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
 	"github.com/vatwork/vatwork/saved/database"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/syncutil/lock"
+	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
 	"github.com/vatwork/vatwork/saved/internal/route"
 )
 

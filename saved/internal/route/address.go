@@ -3,7 +3,7 @@ package route
 import (
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // An Address identifies a durable object.

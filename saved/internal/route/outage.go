@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/syncutil/lock"
+	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
 )
 
 // While a slot has no host, thousands of callers may look for the next one. They share that work, or their attempts would

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
 )
 
 // Most failed commits, such as on a full disk, leave bbolt usable. Two don't, and make a boltFile stale:

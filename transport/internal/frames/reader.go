@@ -10,9 +10,9 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/inframe"
-	"github.com/vatwork/vatwork/internal/limit/budget"
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/budget"
+	"github.com/vatwork/vatwork/internal/base/inframe"
+	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 )
 
 const (

@@ -3,7 +3,7 @@ package frames
 import (
 	"io"
 
-	"github.com/vatwork/vatwork/internal/limit/budget"
+	"github.com/vatwork/vatwork/internal/base/budget"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 

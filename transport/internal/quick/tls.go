@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 )
 
 // A TLS is a TLS connection that is a TryWriter. crypto/tls alone is none, because its connections break if the socket takes only a part of

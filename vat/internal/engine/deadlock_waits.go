@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
 	"github.com/vatwork/vatwork/vat/internal/graph"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/actors/host"
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 )
 
 // This file records what methods wait for. Deadlock detection and Active.WaitsFor read the records, and deadlock_waits.go

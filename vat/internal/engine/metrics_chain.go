@@ -1,7 +1,7 @@
 package engine
 
 import (
-	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/core/capability/meter"
 )
 
 // This file makes one trace of a pipelined chain whose context has none. The first step makes the sampling decision, and each later one

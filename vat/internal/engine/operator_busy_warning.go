@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/core/mailbox"
 )
 
 // busyWarnAfter is how long a method may keep others waiting before it is reported.

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
-	"github.com/vatwork/vatwork/internal/syncutil"
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
+	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 )
 
 // slowMethods logs the methods that block their object while no call waits, which a busyWatch never sees. A timer for each call would be

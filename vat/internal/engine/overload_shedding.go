@@ -6,8 +6,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capability/meter"
-	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/core/capability/meter"
+	"github.com/vatwork/vatwork/internal/core/mailbox"
 )
 
 // This file connects calls that have waited in a mailbox with its shedding.

@@ -6,7 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors/host"
-	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/core/capability/meter"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 )
 

@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/core/capability/meter"
 )
 
 // A receipt is what has to be told when a sent call ends. A series or batch keeps one for each message, in place of its Call.

@@ -3,8 +3,8 @@ package engine
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/internal/core/dormant"
 )
 
 // A lifetime says how long a method runs, as far as a graceful stop is concerned.

@@ -1,8 +1,8 @@
 package engine
 
 import (
-	"github.com/vatwork/vatwork/internal/capability"
-	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/core/capability"
+	"github.com/vatwork/vatwork/internal/core/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 )
 

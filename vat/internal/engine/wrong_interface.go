@@ -8,8 +8,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/capability"
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // explainMismatch returns err, the reason why m was refused. If the object doesn't have the interface of m, it adds the object's

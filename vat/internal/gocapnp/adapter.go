@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 

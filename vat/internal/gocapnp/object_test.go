@@ -6,7 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
 )
 
 // TestServerWithoutHandlerHasNoFind checks the condition under which the engine refuses a watch at once. In the server's mailbox, the

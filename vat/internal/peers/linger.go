@@ -1,7 +1,7 @@
 package peers
 
 import (
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 

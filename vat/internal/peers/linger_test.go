@@ -3,7 +3,7 @@ package peers
 import (
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 

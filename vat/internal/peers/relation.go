@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/clientmark"
-	"github.com/vatwork/vatwork/internal/vatnet"
+	"github.com/vatwork/vatwork/internal/base/clientmark"
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )

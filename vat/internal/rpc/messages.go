@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"iter"
 
-	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // Deliver is the method that carries a batch.

@@ -1,8 +1,8 @@
 package rpc
 
 import (
-	"github.com/vatwork/vatwork/internal/capability"
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // Unsubscribe ends the subscriptions that were made with the same Message.Route. It waits in the mailbox behind them.

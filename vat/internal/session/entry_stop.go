@@ -3,7 +3,7 @@ package session
 import (
 	"errors"
 
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
-	"github.com/vatwork/vatwork/internal/osutil/sendqueue"
+	"github.com/vatwork/vatwork/internal/base/osutil/sendqueue"
+	"github.com/vatwork/vatwork/internal/base/stop"
 )
 
 // TestLinger gives a connection 30 seconds. Its kernel reports what a real one does for each kind of peer.

@@ -3,7 +3,7 @@ package shutdown
 import (
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/vat/internal/shutdown/policy"
 )
 

@@ -3,7 +3,7 @@ package shutdown
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/base/stop"
 )
 
 // stages returns the stop sequence. stages_work.go has the functions of steps 1 and 2, and stages_objects.go those of

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/base/errcode"
 )
 
 const movedCode errcode.Code = errcode.StreamMoved

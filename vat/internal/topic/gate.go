@@ -3,7 +3,7 @@ package topic
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // afterCommit returns the context and the function for the deliveries of s. If ctx belongs to a durable object, they hold each

@@ -3,7 +3,7 @@ package topic
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 

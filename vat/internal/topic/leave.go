@@ -3,8 +3,8 @@ package topic
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/osutil/clock"
+	"github.com/vatwork/vatwork/internal/core/dormant"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 

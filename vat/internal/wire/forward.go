@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/vatid"
+	"github.com/vatwork/vatwork/internal/base/vatid"
 	"github.com/vatwork/vatwork/transport"
 )
 

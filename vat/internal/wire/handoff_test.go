@@ -6,7 +6,7 @@ import (
 
 	rpccp "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
-	"github.com/vatwork/vatwork/internal/vatnet"
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 

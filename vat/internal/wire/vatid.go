@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/internal/vatid"
+	"github.com/vatwork/vatwork/internal/base/vatid"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 

@@ -16,8 +16,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	rpccp "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
-	"github.com/vatwork/vatwork/internal/vatnet"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // additions reports the new fields of a struct that an older program can't keep in its ref.Newer.

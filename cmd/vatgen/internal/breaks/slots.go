@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // A slot is a field as messages have it. Fields in groups are slots of the struct: their names begin with the groups, as in

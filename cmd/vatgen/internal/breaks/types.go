@@ -2,7 +2,7 @@ package breaks
 
 import (
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // same reports whether both types are the same in messages. A type parameter is the same as the type that it replaced, if all users of the

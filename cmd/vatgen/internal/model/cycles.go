@@ -3,7 +3,7 @@ package model
 import (
 	"slices"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // isInside reports whether a Go struct contains the value of the field, and not a pointer.

@@ -3,7 +3,7 @@ package model
 import (
 	"slices"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // A Field is a field of a struct or group, a parameter or a result.

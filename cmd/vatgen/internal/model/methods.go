@@ -5,7 +5,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/std/capnp/stream"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // A Method is a method of an interface.

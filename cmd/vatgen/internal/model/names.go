@@ -11,7 +11,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // initialisms are written in capitals in Go: https://go.dev/wiki/CodeReviewComments#initialisms

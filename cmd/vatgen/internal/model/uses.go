@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // Uses returns the other packages whose types the schemas of p use, in the order of their paths.

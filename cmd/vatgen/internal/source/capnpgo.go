@@ -15,7 +15,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // CapnpGo is the folder for the code of capnpc-go, beside the package for the schema.

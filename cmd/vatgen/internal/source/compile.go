@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/compiler"
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // A tree says where the schemas of a module find their imports.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/osutil/textfile"
+	"github.com/vatwork/vatwork/internal/base/osutil/textfile"
 )
 
 func isFolder(path string) bool {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
 // typeOf returns the type of a value.

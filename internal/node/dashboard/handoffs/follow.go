@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/builtincall"
+	"github.com/vatwork/vatwork/internal/core/builtincall"
 	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 	"github.com/vatwork/vatwork/vat/trace"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/api/greeting"
-	"github.com/vatwork/vatwork/internal/vatnet"
+	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )

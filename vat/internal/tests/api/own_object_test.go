@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 

@@ -14,7 +14,7 @@ import (
 	"capnproto.org/go/capnp/v3/flowcontrol"
 
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
-	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
