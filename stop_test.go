@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
@@ -23,16 +22,16 @@ func TestCloseFinishesCalls(t *testing.T) {
 	host, _ := start(t, configure(t, "host", func(c *Config) { c.Grace = time.Minute }))
 	caller, _ := start(t, configure(t, "caller", joining(host)))
 	s := nodefixture.NewSlow()
-	if err := host.registry.Publish(t.Context(), "slow", capnp.Client(greeting.Greeter_ServerToClient(s))); err != nil {
+	if err := host.Publish(t.Context(), "slow", greeting.Greeter_ServerToClient(s)); err != nil {
 		t.Fatal(err)
 	}
 	caller.wantState(t, "slow", names.Live) // the host may not have seen the caller when it published
-	c, _, err := caller.registry.Lookup(t.Context(), "slow")
+	c, err := Lookup[greeting.Greeter](t.Context(), caller, "slow")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Release()
-	answer, release := greeting.Greeter(c).Greet(t.Context(), nil)
+	answer, release := c.Greet(t.Context(), nil)
 	defer release()
 	<-s.Entered
 	stopped := make(chan error, 1)

@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/internal/testutil/townapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -270,9 +271,7 @@ func TestStranger(t *testing.T) {
 		bootstrap := func() error {
 			d := names.Directory(stranger.Bootstrap(t.Context(), tc.keys["alice"].ID(), at...))
 			defer d.Release()
-			ans, release := d.Identify(t.Context(), nil)
-			defer release()
-			_, err := ans.Struct()
+			err := membership.Identify(t.Context(), d)
 			return err
 		}
 		err = bootstrap()
@@ -310,9 +309,7 @@ func TestBothDial(t *testing.T) {
 				go func() {
 					d := names.Directory(n.vat.Bootstrap(t.Context(), tc.keys[other].ID()))
 					defer d.Release()
-					ans, release := d.Identify(t.Context(), nil)
-					defer release()
-					_, err := ans.Struct()
+					err := membership.Identify(t.Context(), d)
 					done <- err
 				}()
 			}

@@ -11,13 +11,15 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"capnproto.org/go/capnp/v3"
+
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/internal/testutil/townapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
-	"github.com/vatwork/vatwork/vat/names/namesapi"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -91,7 +93,7 @@ func open(ctx context.Context, p nodeConfig) (_ *testNode, err error) {
 	if n.member, err = cluster.Start(ctx, cfg); err != nil {
 		return nil, errors.Join(err, network.Close())
 	}
-	n.vat, err = vat.New(vat.Config{Network: network, Directory: n.member, BootstrapFor: n.registry.BootstrapFor, Logger: p.log,
+	n.vat, err = vat.New(vat.Config{Network: network, Directory: n.member, OfferFor: n.registry.OfferFor, Logger: p.log,
 		Limits: vat.Limits{Probe: p.probe}})
 	if err != nil {
 		return nil, errors.Join(err, n.member.Close(), network.Close())
@@ -155,14 +157,15 @@ func (n *testNode) with(ctx context.Context, by, name string, f func(ref.Ref) (t
 		return townapi.Receipt{}, err
 	}
 	defer d.Release()
-	found, release := d.Lookup(ctx, func(p namesapi.Directory_lookup_Params) error { return p.SetName(name) })
-	defer release()
-	x := vat.FromClient[ref.Ref](n.vat, found.Cap().AddRef())
+	directory := vat.FromClient[directoryapi.Directory](n.vat, capnp.Client(d.AddRef()))
+	defer directory.Release()
+	x, host, wait := directory.Lookup(ctx, name, false, 0)
+	host.Release()
 	defer x.Release()
 	got, err := f(x)
 	if err != nil {
 		// The error of the look-up itself says more.
-		if _, why := found.Struct(); why != nil {
+		if _, why := wait(); why != nil {
 			err = why
 		}
 		return townapi.Receipt{}, exc.Annotate("", fmt.Sprintf("%s asked %s for %s", n.name, by, name), err)

@@ -9,9 +9,9 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
-	"github.com/vatwork/vatwork/saved/savedapi"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -60,15 +60,11 @@ func TestForNodeRefusesItsClients(t *testing.T) {
 		}
 
 		parts := strings.Split(strings.TrimPrefix(uri, "vatwork:"), "/")
-		if err := vatwork.Publish(ctx, billing, "store", vatwork.Find[savedapi.Store](billing, "saved/"+parts[0])); err != nil {
+		if err := vatwork.Publish(ctx, billing, "store", vatwork.Find[storeapi.Store](billing, "saved/"+parts[0])); err != nil {
 			t.Fatal(err)
 		}
-		answer, release := vatwork.Find[savedapi.Store](sim.Dial("client"), "store").Restore(ctx, func(p savedapi.Store_restore_Params) error {
-			secret, _ := base64.RawURLEncoding.DecodeString(parts[1])
-			return p.SetSecret(secret)
-		})
-		defer release()
-		if _, err := answer.Struct(); !strings.Contains(fmt.Sprint(err), "not for the vat") {
+		secret, _ := base64.RawURLEncoding.DecodeString(parts[1])
+		if err := vatwork.Find[storeapi.Store](sim.Dial("client"), "store").Restore(ctx, secret).Resolve(ctx); !strings.Contains(fmt.Sprint(err), "not for the vat") {
 			t.Errorf("Restore() by the node's client = %v, want a refusal", err)
 		}
 	})

@@ -6,27 +6,26 @@ import (
 	"strconv"
 	"testing"
 
-	"capnproto.org/go/capnp/v3/server"
-
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // TestWrappedMethods guards a kind's methods with closures that point into its list, so activations must not reuse that memory.
 func TestWrappedMethods(t *testing.T) {
 	const denied vat.ErrorCode = "denied"
-	guarded := func(all []server.Method, s walletapi.WalletServer) []server.Method {
+	guarded := func(all []ref.Method, s walletapi.WalletServer) []ref.Method {
 		all = walletapi.WalletMethods(all, s)
 		for i := range all {
-			m, inner := &all[i], all[i].Impl
-			m.Impl = func(ctx context.Context, call *server.Call) error {
+			m, inner := &all[i], all[i]
+			*m = ref.Handle(&m.Method, func(ctx context.Context, call *ref.Incoming) error {
 				if m.MethodName == "run" {
 					return denied
 				}
-				return inner(ctx, call)
-			}
+				return call.Serve(ctx, inner)
+			})
 		}
 		return all
 	}

@@ -157,7 +157,7 @@ func actorAt[C ref.Kind](ctx context.Context, v *Vat, function string, x C) (*ho
 	if h := engine.RefIn(x).HostOf(); h != nil {
 		return h, nil
 	}
-	r := engine.FromClient(v.k.Local.Engine, ToClient(v, x))
+	r := engine.Keep(v.k.Local.Engine, x)
 	defer r.Release()
 	if err := r.Resolve(ctx); err != nil {
 		return nil, fmt.Errorf("vat: %s: %w", function, err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -129,4 +130,12 @@ func TailCall[C ~capnp.ClientKind, P any, R ~capnp.StructKind, F interface{ Stru
 // not through a vat, SetPipeline does nothing.
 func SetPipeline[R ~capnp.StructKind](ctx context.Context, results R) error {
 	return gocapnp.SetPipeline(ctx, capnp.Struct(results))
+}
+
+// client returns a client for d, or err if that is not nil. It takes ownership of d.
+func (v *Vat) client(d graph.Destination, err error) (c capnp.Client, _ error) {
+	if err == nil {
+		v.k.Local.Loop.Run(func() { c = v.k.Local.Client(d) })
+	}
+	return c, err
 }

@@ -15,10 +15,12 @@ import (
 	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/narrow"
 	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -56,15 +58,15 @@ func Narrow[C ref.Kind](ctx context.Context, v *Vat, x C, all ...Term) (narrowed
 	for _, set := range all {
 		set(&t)
 	}
-	object := FromClient[ref.Ref](v, ToClient(v, x))
+	object := kernel.Keep(v, x)
 	defer object.Release()
 	g := &Grant{vat: v}
-	c, err := g.begin(ctx, object, t)
+	r, err := g.begin(ctx, object, t)
 	if err != nil {
 		return narrowed, nil, errcode.Annotate("vat: Narrow", err)
 	}
-	g.narrowed = FromClient[ref.Ref](v, c.AddRef())
-	return FromClient[C](v, c), g, nil
+	g.narrowed = kernel.As[ref.Ref](v, kernel.Copy(r))
+	return kernel.As[C](v, r), g, nil
 }
 
 // A Grant revokes a narrowed reference. Like a reference, it keeps the object alive, until Revoke or until the garbage
@@ -80,25 +82,25 @@ type Grant struct {
 	narrowed ref.Ref    // null after Revoke
 }
 
-// begin narrows object at its host, or in the vat of g if the host can't. The caller must release the client.
-func (g *Grant) begin(ctx context.Context, object ref.Ref, t terms) (narrowed capnp.Client, err error) {
+// begin narrows object at its host, or in the vat of g if the host can't. The caller must release the result.
+func (g *Grant) begin(ctx context.Context, object ref.Ref, t terms) (narrowed ref.Ref, err error) {
 	if err := errors.Join(t.err, capability.CheckMethods(t.allowed.Methods)); err != nil {
 		return narrowed, err
 	}
 	if err := object.Resolve(ctx); err != nil {
 		return narrowed, err
 	}
-	v, c := g.vat, ToClient(g.vat, object)
-	defer c.Release()
-	dest, isRemote := v.k.Local.Find(c), false
-	defer v.k.Local.Loop.Run(dest.Release)
+	var dest graph.Destination
+	v, isRemote := g.vat, false
 	v.k.Local.Loop.Run(func() {
+		dest = engine.RefIn(object).DestinationFor(v.engine())
 		if s := session.HostOf(dest); s != nil {
 			isRemote, g.addrs = true, s.Addresses()
 		}
 	})
+	defer v.k.Local.Loop.Run(dest.Release)
 	if isRemote {
-		if narrowed, err = g.ask(ctx, c, t); !capnp.IsUnimplemented(err) {
+		if narrowed, err = g.ask(ctx, object, t); !capnp.IsUnimplemented(err) {
 			return narrowed, gocapnp.WithoutMethod(err)
 		}
 	}
@@ -106,32 +108,41 @@ func (g *Grant) begin(ctx context.Context, object ref.Ref, t terms) (narrowed ca
 	v.k.Local.Loop.Run(func() {
 		var gate graph.Destination
 		if gate, g.id, err = v.k.Guards.Narrow(dest, t.allowed, nil); err == nil {
-			narrowed = v.k.Local.Client(gate)
+			narrowed = engine.Wrap[ref.Ref](engine.NewOwnedRef(v.engine(), gate))
 		}
 	})
 	return narrowed, err
 }
 
-// ask asks the host of c to narrow it. The caller must release the result.
-func (g *Grant) ask(ctx context.Context, c capnp.Client, t terms) (capnp.Client, error) {
-	answer, release := vatnet.Narrowing(c).Narrow(ctx, func(p vatnet.Narrowing_narrow_Params) error {
-		to, err := p.NewTerms()
-		if err != nil {
-			return err
-		}
-		return errors.Join(t.allowed.Write(to), p.SetObject(c.AddRef()))
-	})
-	defer release()
-	results, err := answer.Struct()
+var (
+	narrowMethod = vatnet.Narrowing_Methods(nil, nil)[0].Method
+	revokeMethod = vatnet.Narrowing_Methods(nil, nil)[1].Method
+)
+
+// ask asks the host of object to narrow it. The caller must release the result.
+func (g *Grant) ask(ctx context.Context, object ref.Ref, t terms) (narrowed ref.Ref, _ error) {
+	c := ref.Begin(ctx, object, &narrowMethod, capnp.ObjectSize{PointerCount: 2}, 0)
+	params := c.Params()
+	params.SetRef(0, object)
+	to, err := vatnet.Narrowing_narrow_Params(params.Raw()).NewTerms()
+	if err == nil {
+		err = t.allowed.Write(to)
+	}
 	if err != nil {
-		return capnp.Client{}, err
+		return narrowed, err
 	}
-	host, _ := results.Host()
-	g.host = transport.VatID(host)
-	if g.id, _ = results.Id(); g.id == "" || !results.Narrowed().IsValid() { // such as from a server that accepts any call
-		return capnp.Client{}, capnp.Unimplemented("the host has returned no narrowed reference")
+	results := c.Wait()
+	defer c.End()
+	if err := results.Err(); err != nil {
+		return narrowed, err
 	}
-	return results.Narrowed().AddRef(), nil
+	if g.host, g.id = transport.VatID(results.Text(1)), results.Text(2); g.id != "" {
+		narrowed = results.Ref(0)
+	}
+	if !narrowed.IsValid() { // such as from a server that accepts any call
+		return narrowed, capnp.Unimplemented("the host has returned no narrowed reference")
+	}
+	return narrowed, nil
 }
 
 // Revoke invalidates the narrowed reference for all holders, and every reference obtained through it. When Revoke
@@ -157,8 +168,8 @@ func (g *Grant) Revoke(ctx context.Context) error {
 			return errcode.Annotate("vat: Revoke", err)
 		}
 	default:
-		if err := g.revokeBy(ctx, ToClient(v, narrowed)); err != nil {
-			if again := g.revokeBy(ctx, v.bootstrap(ctx, g.host, g.addrs, false)); again != nil {
+		if err := g.revokeBy(ctx, kernel.Copy(narrowed)); err != nil {
+			if again := g.revokeBy(ctx, engine.Wrap[ref.Ref](v.bootstrap(ctx, g.host, g.addrs, false))); again != nil {
 				return errcode.Annotate("vat: not revoked", fmt.Errorf("%w; and by the bootstrap capability of the host: %w", err, again))
 			}
 		}
@@ -170,15 +181,15 @@ func (g *Grant) Revoke(ctx context.Context) error {
 	return nil
 }
 
-// revokeBy asks the host of c to revoke g. It takes ownership of c.
-func (g *Grant) revokeBy(ctx context.Context, c capnp.Client) error {
-	defer c.Release()
-	answer, release := vatnet.Narrowing(c).Revoke(ctx, func(p vatnet.Narrowing_revoke_Params) error {
-		return errors.Join(p.SetHost(string(g.host)), p.SetId(g.id))
-	})
-	defer release()
-	_, err := answer.Struct()
-	return gocapnp.WithoutMethod(err)
+// revokeBy asks the host of x to revoke g. It takes ownership of x.
+func (g *Grant) revokeBy(ctx context.Context, x ref.Ref) error {
+	defer x.Release()
+	c := ref.Begin(ctx, x, &revokeMethod, capnp.ObjectSize{PointerCount: 2}, 0)
+	params := c.Params()
+	params.SetText(0, string(g.host))
+	params.SetText(1, g.id)
+	defer c.End()
+	return gocapnp.WithoutMethod(c.Wait().Err())
 }
 
 // A Narrowed describes a result of [Narrow] whose calls a vat checks.

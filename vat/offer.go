@@ -5,20 +5,17 @@ import (
 	"slices"
 	"strings"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // An offer is the bootstrap capability of a vat, whichever field of Config it came from. The zero offer has none.
 type offer struct {
 	perPeer func(transport.VatID) graph.Destination // nil if all peers get the same object
 	shared  graph.Destination                       // that object; held
-	client  capnp.Client                            // of shared. Objects of capnpc-go's code may use it until the vat closes
+	kept    *engine.Ref                             // to shared. It may own a client, which objects of capnpc-go's code can use until the vat closes
 }
 
 // to returns the bootstrap capability for peer, or nil, in a turn. The caller must release it.
@@ -48,13 +45,13 @@ func (v *Vat) newOffer(cfg *Config) (offer, error) {
 		if err != nil {
 			return offer{}, fmt.Errorf("vat: Config.OfferBy: %w", err)
 		}
-		return v.share(ToClient(v, ref.Of(object))), nil
+		return v.share(engine.RefIn(object).Keep(v.engine())), nil
 	case cfg.OfferFor != nil:
 		return offer{perPeer: func(peer transport.VatID) graph.Destination {
 			return engine.RefIn(cfg.OfferFor(peer)).Offered(v.k.Local.Engine)
 		}}, nil
 	case cfg.Offer != nil:
-		return v.share(ToClient(v, ref.Of(cfg.Offer))), nil
+		return v.share(engine.RefIn(cfg.Offer).Keep(v.engine())), nil
 	}
 	return v.newClientOffer(cfg)
 }
@@ -67,19 +64,19 @@ func (v *Vat) newClientOffer(cfg *Config) (offer, error) {
 		if err != nil {
 			return offer{}, fmt.Errorf("vat: Config.Serve: %w", err)
 		}
-		return v.share(client), nil
+		return v.share(engine.FromClient(v.engine(), client)), nil
 	case cfg.BootstrapFor != nil:
-		return offer{perPeer: func(peer transport.VatID) graph.Destination { return v.k.Local.Offer(cfg.BootstrapFor(peer)) }}, nil
+		return offer{perPeer: func(peer transport.VatID) graph.Destination { return v.k.Local.Offer(cfg.BootstrapFor, peer) }}, nil
 	}
-	return v.share(cfg.Bootstrap), nil
+	return v.share(engine.FromClient(v.engine(), cfg.Bootstrap)), nil
 }
 
-// share returns an offer of client, which may be null, to all peers. It takes ownership of client.
-func (v *Vat) share(client capnp.Client) offer {
-	if !client.IsValid() {
-		return offer{}
+// share returns an offer of r, which may be null, to all peers. It takes ownership of r.
+func (v *Vat) share(r *engine.Ref) (o offer) {
+	if r != nil {
+		v.k.Local.Loop.Run(func() { o = offer{shared: r.DestinationFor(v.engine()), kept: r} })
 	}
-	return offer{shared: v.k.Local.Find(client), client: client}
+	return o
 }
 
 // validateOffer returns an error if c offers more than one object.

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"capnproto.org/go/capnp/v3/server"
-
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/actors/host"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -25,7 +23,7 @@ const maxWorkers = 1 << 16 // workers per pool; beyond: SpawnPool fails
 //
 // The pool is an actor, and the workers are its children. The options apply to the pool: its Policy says how often a
 // worker may restart, and whether the others restart with it. Beyond that, the whole pool fails.
-func SpawnPool[C ref.Kind, S any](parent Parent, size int, methods func([]server.Method, S) []server.Method,
+func SpawnPool[C ref.Kind, S any, M ref.MethodKind](parent Parent, size int, methods func([]M, S) []M,
 	construct func(ctx context.Context, self Actor) (S, error), opts ...SpawnOption) (x C, err error) {
 	switch {
 	case size < 1 || size > maxWorkers:
@@ -33,7 +31,7 @@ func SpawnPool[C ref.Kind, S any](parent Parent, size int, methods func([]server
 	case construct == nil:
 		return x, errors.New("vat: SpawnPool: construct is nil: give it a function that makes a worker")
 	}
-	p := &pool[S]{owner: &owner{poolSize: int32(size)}, worker: producer[S]{methods: methods, construct: construct}, opts: opts}
+	p := &pool[S, M]{owner: &owner{poolSize: int32(size)}, worker: producer[S, M]{methods: methods, construct: construct}, opts: opts}
 	cfg, err := configure(p.instance, opts)
 	if err != nil {
 		return x, err
@@ -49,14 +47,14 @@ func SpawnPool[C ref.Kind, S any](parent Parent, size int, methods func([]server
 }
 
 // A pool makes the instances of a pool's actor.
-type pool[S any] struct {
+type pool[S any, M ref.MethodKind] struct {
 	*owner
-	worker producer[S] // is copied for each worker
+	worker producer[S, M] // is copied for each worker
 	opts   []SpawnOption
 }
 
 // instance implements host.Config.Produce: it spawns the workers. The pool's methods only describe theirs.
-func (p *pool[S]) instance() ([]server.Method, func()) {
+func (p *pool[S, M]) instance() ([]ref.Method, func()) {
 	scope := p.host.Scope()
 	hosts := make([]*host.Host, p.poolSize)
 	for i := range hosts {

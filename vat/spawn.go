@@ -83,12 +83,12 @@ func (v *Vat) spawnIn() (*Vat, *host.Scope) { return v, nil }
 // When an instance stops, its running methods' contexts are canceled. Once they have returned, its children stop,
 // newest first, and then its Shutdown() method runs, if it has one. Only then does the next instance start, or does
 // [Watch] report the stop.
-func SpawnActor[C ref.Kind, S any](parent Parent, methods func([]server.Method, S) []server.Method,
+func SpawnActor[C ref.Kind, S any, M ref.MethodKind](parent Parent, methods func([]M, S) []M,
 	construct func(ctx context.Context, self Actor) (S, error), opts ...SpawnOption) (x C, err error) {
 	if construct == nil {
 		return x, errors.New("vat: SpawnActor: construct is nil: give it a function that makes the server")
 	}
-	p := &producer[S]{methods: methods, construct: construct}
+	p := &producer[S, M]{methods: methods, construct: construct}
 	r, err := p.spawn(parent, opts)
 	if err != nil {
 		return x, err
@@ -102,14 +102,14 @@ func SpawnActor[C ref.Kind, S any](parent Parent, methods func([]server.Method, 
 //
 // It differs in two ways. A panic in produce counts as one in a method, even the first time. And a panic does not
 // cancel other methods that have called [Go]: they finish on the old instance, whose Shutdown waits for them.
-func Spawn[C ref.Kind, S any](v *Vat, methods func([]server.Method, S) []server.Method, produce func() S, opts ...SpawnOption) (x C, err error) {
+func Spawn[C ref.Kind, S any, M ref.MethodKind](v *Vat, methods func([]M, S) []M, produce func() S, opts ...SpawnOption) (x C, err error) {
 	switch {
 	case v == nil:
 		return x, errors.New("vat: Spawn: the vat is nil")
 	case produce == nil:
 		return x, errors.New("vat: Spawn: produce is nil: give it a function that makes the server")
 	}
-	r, err := (&producer[S]{methods: methods, produce: produce}).spawn(v, opts)
+	r, err := (&producer[S, M]{methods: methods, produce: produce}).spawn(v, opts)
 	if err != nil {
 		return x, err
 	}
@@ -117,16 +117,15 @@ func Spawn[C ref.Kind, S any](v *Vat, methods func([]server.Method, S) []server.
 }
 
 // A producer makes the instances of one actor, with either construct or produce.
-type producer[S any] struct {
-	*owner      // outlives the actor, so it must not keep the producer in memory
-	methods     func([]server.Method, S) []server.Method
-	construct   func(context.Context, Actor) (S, error)
-	produce     func() S
-	withoutCall bool // see host.Config
+type producer[S any, M ref.MethodKind] struct {
+	*owner    // outlives the actor, so it must not keep the producer in memory
+	methods   func([]M, S) []M
+	construct func(context.Context, Actor) (S, error)
+	produce   func() S
 }
 
 // spawn starts the actor, and returns the first reference to it.
-func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, error) {
+func (p *producer[S, M]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, error) {
 	if p.methods == nil {
 		return nil, errors.New("vat: Spawn: methods is nil: give it the generated function, such as GreeterMethods")
 	}
@@ -140,7 +139,7 @@ func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, err
 	if p.owner == nil {
 		p.owner = new(owner)
 	}
-	p.withoutCall, cfg.CancelsOnFailure = cfg.WithoutCall, p.construct != nil
+	cfg.CancelsOnFailure = p.construct != nil
 	if err := p.register(parent, cfg); err != nil {
 		return nil, err
 	}
@@ -160,7 +159,7 @@ func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, err
 }
 
 // instance implements host.Config.Produce.
-func (p *producer[S]) instance() (all []server.Method, shutdown func()) {
+func (p *producer[S, M]) instance() (all []ref.Method, shutdown func()) {
 	var s S
 	if p.construct == nil {
 		s = p.produce()
@@ -178,16 +177,13 @@ func (p *producer[S]) instance() (all []server.Method, shutdown func()) {
 	if d, ok := any(s).(server.Shutdowner); ok {
 		shutdown = machine.Hook(p.vat.log, d, d.Shutdown)
 	}
-	if all = p.methods(nil, s); !p.withoutCall && !ref.IsOwn(all) {
-		all = gocapnp.Methods(all, nil)
-		p.vat.k.Local.NoteServer(s, all)
-	}
+	all = gocapnp.MethodsOf(p.vat.k.Local, s, p.methods(nil, s))
 	p.vat.k.Local.Meter.Expect(all)
 	return all, shutdown
 }
 
 // configure applies the options to the settings of an actor.
-func configure(produce func() ([]server.Method, func()), opts []SpawnOption) (*host.Config, error) {
+func configure(produce func() ([]ref.Method, func()), opts []SpawnOption) (*host.Config, error) {
 	cfg := &host.Config{Produce: produce}
 	if hasNil(opts) {
 		return nil, errors.New("vat: Spawn: an option is nil")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/vat/internal/narrow"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -27,9 +28,9 @@ type terms struct {
 //
 // Narrow fails for an empty list of names. Go can't tell a nil list from no names at all, so that allows all methods of
 // the interface: start a computed list with []string{}.
-func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) Term {
+func Only[S any, M ref.MethodKind](generated func([]M, S) []M, names ...string) Term {
 	return func(t *terms) {
-		t.allowed.Methods = append(t.allowed.Methods, capability.PickMethods(generated, names)...)
+		t.allowed.Methods = append(t.allowed.Methods, capability.PickMethods(kernel.MethodsOf(generated, *new(S)), names)...)
 	}
 }
 

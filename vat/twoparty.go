@@ -9,10 +9,12 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/peers"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // ServeTwoParty serves two-party peers, such as programs using the C++ library or go-capnp's own rpc package. Each
@@ -39,8 +41,11 @@ func (v *Vat) ServeTwoParty(l net.Listener) error { return v.ServeTwoPartyWith(l
 
 // TwoPartyOptions apply to the peers of one listener: see [Vat.ServeTwoPartyWith].
 type TwoPartyOptions struct {
-	// BootstrapFor returns the object that a peer gets instead of the vat's bootstrap capability. The vat takes
-	// ownership of the client. BootstrapFor must not block or call the vat. nil means the vat's bootstrap capability.
+	// OfferFor returns the object that a peer gets instead of the vat's bootstrap capability, as Config.OfferFor does. It must
+	// not block or call the vat. nil means the vat's bootstrap capability.
+	OfferFor func(peer transport.VatID) ref.Object
+
+	// BootstrapFor takes the place of OfferFor for capnpc-go code. The vat takes ownership of the client.
 	BootstrapFor func(peer transport.VatID) capnp.Client
 
 	// Trusted gives the peers the full text of errors, and a few slots beyond Limits.TwoParty and Limits.Sessions.
@@ -53,8 +58,12 @@ type TwoPartyOptions struct {
 func (v *Vat) ServeTwoPartyWith(l net.Listener, o TwoPartyOptions) error {
 	gocapnp.InspectServers()
 	terms := peers.Listener{IsTrusted: o.Trusted}
-	if o.BootstrapFor != nil {
-		terms.Offer = func(peer transport.VatID) graph.Destination { return v.k.Local.Offer(o.BootstrapFor(peer)) }
+	if o.OfferFor != nil {
+		terms.Offer = func(peer transport.VatID) graph.Destination {
+			return engine.RefIn(o.OfferFor(peer)).Offered(v.engine())
+		}
+	} else if o.BootstrapFor != nil {
+		terms.Offer = func(peer transport.VatID) graph.Destination { return v.k.Local.Offer(o.BootstrapFor, peer) }
 	}
 	return v.k.Peers.ServeTwoParty(l, terms)
 }
@@ -89,12 +98,4 @@ func (v *Vat) logTwoPartyRefusal(peer rpc.VatID, why *rpc.Exception) {
 			"have the client keep fewer calls in flight, or raise the limit with vat.Admitting or Config.Limits; "+
 				"for a streaming method, add its schema to Config.Schemas, here and at the object's host")...)
 	}
-}
-
-// client returns a client for d, or err if that is not nil. It takes ownership of d.
-func (v *Vat) client(d graph.Destination, err error) (c capnp.Client, _ error) {
-	if err == nil {
-		v.k.Local.Loop.Run(func() { c = v.k.Local.Client(d) })
-	}
-	return c, err
 }

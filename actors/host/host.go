@@ -10,10 +10,10 @@ import (
 	"github.com/vatwork/vatwork/actors"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/base/errcode"
 	"github.com/vatwork/vatwork/internal/base/propsactor"
+	"github.com/vatwork/vatwork/internal/core/capability"
 	lazy "github.com/vatwork/vatwork/internal/core/dormant"
 	"github.com/vatwork/vatwork/internal/core/mailbox"
 )
@@ -25,10 +25,7 @@ type Config struct {
 	// Produce makes an instance, at the start and for each restart. It returns the methods, which must be the same each
 	// time, and a function that is called when the instance stops, or nil. A panic in Produce is a failure of the
 	// actor.
-	Produce func() (methods []server.Method, shutdown func())
-
-	// WithoutCall means that the methods accept a nil *server.Call, as vatgen's methods do.
-	WithoutCall bool
+	Produce func() (methods []capability.Method, shutdown func())
 
 	// IsPermanent makes [Host.Stop] stop only the current instance. Durable objects and pool workers are permanent.
 	IsPermanent bool
@@ -63,7 +60,7 @@ type Owner interface {
 type Host struct {
 	process    process
 	supervisor *Supervisor
-	produce    func() ([]server.Method, func()) // guarded by mu; nil once the actor has stopped
+	produce    func() ([]capability.Method, func()) // guarded by mu; nil once the actor has stopped
 	settings   *settings
 	owner      Owner
 	dormant    *lazy.Config // see Config

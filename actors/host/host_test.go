@@ -15,6 +15,8 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"capnproto.org/go/capnp/v3/server"
 	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // The methods of the objects of these tests.
@@ -96,7 +98,7 @@ func (h *testHost) Escalated(why error) {
 	h.escalated = append(h.escalated, why)
 }
 
-func (h *testHost) makeInstance() ([]server.Method, func()) {
+func (h *testHost) makeInstance() ([]capability.Method, func()) {
 	h.mu.Lock()
 	h.made++
 	n, producing := h.made, h.producing
@@ -120,9 +122,11 @@ func (h *testHost) makeInstance() ([]server.Method, func()) {
 			panic(fmt.Sprintf("last gasp of %d", n))
 		},
 	}
-	methods := make([]server.Method, len(impls))
+	methods := make([]capability.Method, len(impls))
 	for i, impl := range impls {
-		methods[i] = server.Method{Method: capnp.Method{MethodID: uint16(i)}, Impl: impl}
+		methods[i] = capability.Method{Method: capnp.Method{MethodID: uint16(i)}, Handler: capability.HandlerFunc(func(ctx context.Context, _ capability.Incoming) error {
+			return impl(ctx, ctx.Value(callKey{}).(*server.Call))
+		})}
 	}
 	return methods, func() { h.downs <- n }
 }

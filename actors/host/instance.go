@@ -186,7 +186,7 @@ func (x *Instance) takeShutdownLocked() (shutdown func()) {
 	}
 	if !x.host.sharesMethods() {
 		for i := range x.methods {
-			x.methods[i].run = nil
+			x.methods[i].handler = nil
 		}
 	}
 	if x.scope != nil {

@@ -1,13 +1,13 @@
 package host
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"unique"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
+
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // methods are those of an instance.
@@ -16,12 +16,12 @@ type methods []method
 // A method belongs to an instance. All instances share the ids and names, which would otherwise take most of the memory
 // of an idle object.
 type method struct {
-	id  unique.Handle[capnp.Method]
-	run func(context.Context, *server.Call) error
+	id      unique.Handle[capnp.Method]
+	handler capability.Handler
 }
 
 // produceMethods returns the results of Config.Produce for a new instance.
-func (h *Host) produceMethods(produce func() ([]server.Method, func())) (_ methods, shutdown func()) {
+func (h *Host) produceMethods(produce func() ([]capability.Method, func())) (_ methods, shutdown func()) {
 	if h.sharesMethods() {
 		if shared, isKnown := h.dormant.Methods.Load().(methods); isKnown {
 			return shared, nil
@@ -30,7 +30,7 @@ func (h *Host) produceMethods(produce func() ([]server.Method, func())) (_ metho
 	described, shutdown := produce()
 	all := make(methods, len(described))
 	for i, m := range described {
-		all[i] = method{unique.Make(m.Method), m.Impl}
+		all[i] = method{unique.Make(m.Method), m.Handler}
 	}
 	if h.sharesMethods() {
 		h.dormant.Methods.Store(all)
@@ -83,9 +83,9 @@ func (h *Host) Interfaces() (ids []uint64) {
 }
 
 // Describe returns the methods of the latest instance, without their functions.
-func (h *Host) Describe() []server.Method {
+func (h *Host) Describe() []capability.Method {
 	all := h.methods()
-	described := make([]server.Method, len(all))
+	described := make([]capability.Method, len(all))
 	for i := range all {
 		described[i].Method = all[i].id.Value()
 	}

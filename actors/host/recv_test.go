@@ -27,13 +27,16 @@ func (h *Host) Recv(ctx context.Context, r capnp.Recv) {
 		if err := context.Cause(ctx); err != nil {
 			return &exc.Exception{Type: exc.Failed, Cause: errcode.Errorf("call canceled by its caller: %v", err)}
 		}
-		return h.call(ctx, r.Method, c)
+		return h.Call(context.WithValue(ctx, callKey{}, c), r.Method)
 	}
 	if q, ok := h.Queue().(*served); !ok || !q.add(ctx, r, run) {
 		h.Answered(size)
 		r.Reject(h.Err())
 	}
 }
+
+// callKey is the context key of the *server.Call of a method.
+type callKey struct{}
 
 // served is the Queue of hosts that get their calls by Recv: a server of go-capnp.
 type served struct {

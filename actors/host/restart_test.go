@@ -11,8 +11,8 @@ import (
 	"github.com/vatwork/vatwork/actors"
 
 	"capnproto.org/go/capnp/v3/exc"
-	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
@@ -199,7 +199,7 @@ func TestProducerThatNeverSucceeds(t *testing.T) {
 func TestProducerSpawns(t *testing.T) {
 	h := newTestHost(t, actors.Policy{}, actors.Admission{})
 	h.producing = func(n int) {
-		cfg := Config{Name: fmt.Sprintf("object/by-%d", n), Produce: func() ([]server.Method, func()) { return nil, nil }}
+		cfg := Config{Name: fmt.Sprintf("object/by-%d", n), Produce: func() ([]capability.Method, func()) { return nil, nil }}
 		if _, err := h.supervisor.Spawn(h.parent, cfg); err != nil {
 			t.Error(err)
 		}

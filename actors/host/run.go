@@ -7,19 +7,17 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
-	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // A Beginner is a context that is notified when the method of its call begins. If the call was already canceled, the
 // context becomes done then. on is the instance that has the method, or nil.
 type Beginner interface{ Begins(on *Instance) }
 
-// Call runs a method on the current instance, once there is one. The method gets a nil *server.Call.
-func (h *Host) Call(ctx context.Context, m capnp.Method) error { return h.call(ctx, m, nil) }
-
-func (h *Host) call(ctx context.Context, id capnp.Method, c *server.Call) error {
+// Call runs a method on the current instance, once there is one.
+func (h *Host) Call(ctx context.Context, id capnp.Method) error {
 	x, err := h.acquire(ctx)
 	if err != nil {
 		return err
@@ -32,7 +30,7 @@ func (h *Host) call(ctx context.Context, id capnp.Method, c *server.Call) error 
 	if b, ok := ctx.(Beginner); ok {
 		b.Begins(x)
 	}
-	err = h.guard(ctx, x, m, c)
+	err = h.guard(ctx, x, m)
 	if err != nil && x.Err() != nil && errors.Is(err, context.Canceled) {
 		return x.Err() // The caller should learn why the method was canceled.
 	}
@@ -89,8 +87,8 @@ func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)
 		if b, ok := ctx.(Beginner); ok {
 			b.Begins(x)
 		}
-		m := method{unique.Make(*id), func(ctx context.Context, _ *server.Call) error { f(ctx); return nil }}
-		_ = h.guard(ctx, x, &m, nil) // A callback has no caller.
+		m := method{unique.Make(*id), callbackHandler(f)}
+		_ = h.guard(ctx, x, &m) // A callback has no caller.
 	}
 	switch q := h.Queue().(type) {
 	case vatQueue:
@@ -104,15 +102,23 @@ func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)
 	}
 }
 
-// An invoker is the context of a call in a vat. Invoke calls run for it, and for similar one-way messages that follow, and
+// A callbackHandler runs a callback in place of a method.
+type callbackHandler func(context.Context)
+
+func (f callbackHandler) Serve(ctx context.Context, _ capability.Incoming) error {
+	f(ctx)
+	return nil
+}
+
+// An invoker is the context of a call in a vat. Invoke runs a method for it, and for similar one-way messages that follow, and
 // counts them in the vat's metrics.
 type invoker interface {
-	Invoke(id capnp.Method, run func(context.Context, *server.Call) error) error
+	Invoke(id capnp.Method, handler capability.Handler) error
 }
 
 // guard runs a method. If the method panics or exits its goroutine, the caller gets an exception, the log gets the
 // stack, and the actor fails.
-func (h *Host) guard(ctx context.Context, x *Instance, m *method, c *server.Call) (err error) {
+func (h *Host) guard(ctx context.Context, x *Instance, m *method) (err error) {
 	hasReturned := false
 	defer func() {
 		if hasReturned {
@@ -127,10 +133,10 @@ func (h *Host) guard(ctx context.Context, x *Instance, m *method, c *server.Call
 		h.tellPanic(id, reason)
 		h.fail(x, reason)
 	}()
-	if call, ok := ctx.(invoker); ok && c == nil {
-		err = call.Invoke(m.id.Value(), m.run)
+	if call, ok := ctx.(invoker); ok {
+		err = call.Invoke(m.id.Value(), m.handler)
 	} else {
-		err = m.run(ctx, c)
+		err = m.handler.Serve(ctx, nil)
 	}
 	hasReturned = true
 	return err

@@ -113,7 +113,7 @@ struct Part { name @0 :Text; }
 
 // TestCodeOfOthersIsInternal uses a schema of another module whose only code is in an internal package there.
 func TestCodeOfOthersIsInternal(t *testing.T) {
-	const names = "/github.com/vatwork/vatwork/vat/names/namesapi/names.capnp"
+	const names = "/github.com/vatwork/vatwork/internal/api/directoryapi/names.capnp"
 	dir := newModule(t, map[string]string{"a/a.capnp": "@0xb329c2347609f1d6;\nstruct A { entry @0 :import \"" + names + "\".Entry; }\n"})
 	t.Chdir(dir)
 	if err := run([]string{"a/a.capnp"}); err == nil || !strings.Contains(err.Error(), "vatgen -o DIR "+names) {

@@ -38,6 +38,9 @@ func (n LocalNode) Connect(v *vat.Vat) (names.Directory, Control, error) {
 	return directory, node, nil
 }
 
+// A Proxied is a vatwork.Finder whose calls all go through a node's control socket.
+type Proxied interface{ Control() Control }
+
 // A nodeConn tells a vat that its two-party peer is a node, which understands one-way messages.
 type nodeConn struct{ net.Conn }
 

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
@@ -69,7 +68,7 @@ func (c watchedCommands) Trace(ctx context.Context) (Tracer, error) {
 func TestTraceEndsWithConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		commands := watchedCommands{&Commands{Member: new(membership.Membership), IsInternal: func(capnp.Method) bool { return true }}, make(chan bool, 1)}
-		node, err := newMemoryVat("node", vat.Config{Bootstrap: capnp.NewClient(server.New(ControlMethods(nil, commands), nil, nil))})
+		node, err := newMemoryVat("node", vat.Config{Offer: NewControl(commands)})
 		fixture.Check(t, err)
 		defer node.Close()
 		commands.Vat = node

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/internal/core/capability"
+	"github.com/vatwork/vatwork/vat/kernel"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A Final is an error after which there will be no host any more. It ends a live reference.
@@ -21,50 +22,45 @@ type Final struct{ Err error }
 func (e *Final) Error() string { return e.Err.Error() }
 func (e *Final) Unwrap() error { return e.Err }
 
-// missing is a method that no object has.
+// missing is a method that no object has. Vats answer it on arrival, whereas capability.Barrier waits in the mailbox.
 var missing = capnp.Method{InterfaceID: directoryapi.WatcherMethods(nil, nil)[0].InterfaceID, MethodID: math.MaxUint16}
-
-// queued is another one. Vats answer missing on arrival, but this one waits in the mailbox.
-var queued = capability.Barrier
 
 var askLimit = capnp.Method{InterfaceID: capability.Serving.ID(), MethodID: capability.LimitMethod}
 
-var left = capnp.Method{InterfaceID: capability.LeftID, MethodName: "left"}
-
 // An object that is busy must not delay the stop of its caller's vat.
 func init() {
-	stop.Declare(stop.Background, []server.Method{{Method: missing}, {Method: queued}, {Method: left}}, missing.MethodName, queued.MethodName, left.MethodName)
-	stop.DeclareID(stop.Background, capability.Withdraw.InterfaceID, capability.Withdraw.MethodID)
+	for _, m := range []capnp.Method{missing, capability.Barrier, capability.Withdraw, {InterfaceID: capability.LeftID}} {
+		stop.Declare(stop.Background, m.InterfaceID, m.MethodID)
+	}
 }
 
 // An OnStall decides whether to keep waiting for an object whose vat answers, but which has begun no call for the time of stalled.
-type OnStall func(ctx context.Context, object capnp.Client, stalled time.Duration) (keepsWaiting bool)
+type OnStall func(ctx context.Context, object ref.Ref, stalled time.Duration) (keepsWaiting bool)
 
 // Begun returns a function that waits until the calls made on an object so far have begun, or ctx ends. It gives up on an
 // object that is silent for the time of patience, or begins no call for that long. In the latter case, onStall can extend the wait
 // by the same time, unless it is nil. The function reports whether the calls have begun or failed.
-func Begun(ctx context.Context, object capnp.Client, patience time.Duration, onStall OnStall) (wait func() bool) {
+func Begun(ctx context.Context, object ref.Ref, patience time.Duration, onStall OnStall) (wait func() bool) {
 	ctx, cancel := context.WithCancel(ctx)
-	answer, release := object.SendCall(ctx, capnp.Send{Method: queued})
-	object = object.AddRef()
+	answered := ref.Later(ref.Begin(ctx, object, &capability.Barrier, capnp.ObjectSize{}, 0), func(ref.Reader) {})
+	object = kernel.Copy(object)
 	return func() bool {
 		var watching sync.WaitGroup
 		watching.Go(func() {
 			defer cancel()
 			awaitStall(ctx, object, patience, onStall)
 		})
-		<-answer.Done()
+		_ = answered() // The method is unimplemented.
 		isAnswered := ctx.Err() == nil
 		cancel()
 		watching.Wait()
-		release()
 		object.Release()
 		return isAnswered
 	}
 }
 
 // awaitStall returns when Begun has to give up, or ctx ends.
-func awaitStall(ctx context.Context, object capnp.Client, patience time.Duration, onStall OnStall) {
+func awaitStall(ctx context.Context, object ref.Ref, patience time.Duration, onStall OnStall) {
 	var stalled time.Duration
 	for last, isFirst := uint32(0), true; ctx.Err() == nil; isFirst = false {
 		period, cancel := withLimit(ctx, patience)
@@ -100,42 +96,36 @@ func withLimit(ctx context.Context, d time.Duration) (context.Context, context.C
 
 // Withdraw fails this vat's calls and one-way messages with a route that an object has yet to begin, or only counts them. Stream
 // items stay, and so do messages at a stopping vat. It returns how many calls and messages are left, or 0 if that vat doesn't answer.
-func Withdraw(ctx context.Context, object capnp.Client, route uint32, onlyCounts bool) (count uint32) {
-	p := capability.WithdrawParams{Route: route, OnlyCounts: onlyCounts}
-	answer, release := object.SendCall(ctx, capnp.Send{Method: capability.Withdraw, ArgsSize: capability.WithdrawSize, PlaceArgs: p.Write})
-	defer release()
-	results, _ := answer.Struct()
-	return results.Uint32(0)
+func Withdraw(ctx context.Context, object ref.Ref, route uint32, onlyCounts bool) (count uint32) {
+	c := ref.Begin(ctx, object, &capability.Withdraw, capability.WithdrawSize, 0)
+	capability.WithdrawParams{Route: route, OnlyCounts: onlyCounts}.Write(c.Params().Raw())
+	defer c.End()
+	return c.Wait().Uint32(0)
 }
 
 // countBegun returns how many calls an object has begun.
-func countBegun(ctx context.Context, object capnp.Client) (uint32, error) {
-	answer, release := object.SendCall(ctx, capnp.Send{Method: askLimit})
-	defer release()
-	results, err := answer.Struct()
-	return vatnet.Serving_limit_Results(results).Begun(), err
+func countBegun(ctx context.Context, object ref.Ref) (uint32, error) {
+	c := ref.Begin(ctx, object, &askLimit, capnp.ObjectSize{}, 0)
+	defer c.End()
+	results := c.Wait()
+	return vatnet.Serving_limit_Results(results.Raw()).Begun(), results.Err()
 }
 
-// Reaches reports whether a call with ctx reaches an object, however busy that is. It releases the client.
-func Reaches(ctx context.Context, object capnp.Client) bool {
+// Reaches reports whether a call with ctx reaches an object, however busy that is. It releases the reference.
+func Reaches(ctx context.Context, object ref.Ref) bool {
 	defer object.Release()
 	return Probe(ctx, object) == nil
 }
 
-// Probe is like Reaches, but returns the reason, and borrows the client.
-func Probe(ctx context.Context, object capnp.Client) error {
+// Probe is like Reaches, but returns the reason, and borrows the reference.
+func Probe(ctx context.Context, object ref.Ref) error {
 	_, err := countBegun(ctx, object)
 	return err
 }
 
-// ProbedKey marks a reconnecting reference in its client's metadata: names.Ready has to Probe it, because it reports no connections.
-type ProbedKey struct{}
-
-// Arrived waits until all calls on an object have arrived, or ctx ends. It releases the client.
-func Arrived(ctx context.Context, last capnp.Client) {
+// Arrived waits until all calls on an object have arrived, or ctx ends. It releases the reference.
+func Arrived(ctx context.Context, last ref.Ref) {
 	// When the object refuses the method, all earlier calls have arrived.
-	answer, release := last.SendCall(ctx, capnp.Send{Method: missing})
-	<-answer.Done()
-	release()
+	_ = ref.Run(ref.Begin(ctx, last, &missing, capnp.ObjectSize{}, 0))
 	last.Release()
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/kernel"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A relay moves between local objects under a busy sender. Once Hold has returned, no message enters the former object.
@@ -45,7 +46,7 @@ func TestRelayMovesUnderLoad(t *testing.T) {
 				return nil
 			})))
 			<-got
-			last := relay.Hold()
+			last := vat.FromClient[ref.Ref](v, relay.Hold())
 			follow.Begun(t.Context(), last, time.Hour, nil)()
 			hasLeft.Store(true)
 			last.Release()
@@ -62,13 +63,13 @@ func TestBatchesRespectAnswer(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		node := sim.Start("host")
 		var passed atomic.Int64
-		refuse := func() capnp.Client { return capnp.ErrorClient(capnp.Unimplemented("not for callers")) }
+		refuse := func() ref.Ref { return ref.Broken(capnp.Unimplemented("not for callers")) }
 		relay := kernel.Of(node.Vat()).Relays.NewDurable(kernel.DurableConfig{
-			Answer: map[uint64]func() capnp.Client{subscriberID: refuse},
+			Answer: map[uint64]func() ref.Ref{subscriberID: refuse},
 			Actor:  func() *host.Host { return nil },
 		})
 		defer relay.Release()
-		relay.ConnectTo(ticker.SubscriberFunc(func(context.Context, uint32) error { passed.Add(1); return nil }).Ref)
+		relay.Connect(ticker.SubscriberFunc(func(context.Context, uint32) error { passed.Add(1); return nil }).Ref)
 		check(t, vatwork.Publish(t.Context(), node, "guarded", relay.Ref()))
 
 		caller := sim.Start("caller")

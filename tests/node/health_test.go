@@ -19,7 +19,9 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/nodefixture"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // get returns the status and the text of a page of n.
@@ -121,7 +123,9 @@ func TestHealthOfBusyObjects(t *testing.T) {
 			if code, text := get(t, n, "/readyz/"+url.PathEscape(name)); code != 200 {
 				t.Errorf("GET /readyz/%s = %d %q, want 200", name, code, text)
 			}
-			if err := health.Answers(t.Context(), capnp.Client(g)); err != nil {
+			x, release := kernel.Borrow(g)
+			defer release()
+			if err := health.Answers(t.Context(), x); err != nil {
 				t.Errorf("the caller asks for its health: %v", err)
 			}
 		})
@@ -149,7 +153,7 @@ func TestHealthOfStoppedObject(t *testing.T) {
 	_, release := g.Greet(t.Context(), nil)
 	defer release()
 	<-vat.Watch(t.Context(), n.Vat(), g)
-	if err := health.Answers(t.Context(), capnp.Client(g)); err == nil || !strings.Contains(err.Error(), "has stopped") {
+	if err := health.Answers(t.Context(), vat.FromClient[ref.Ref](n.Vat(), capnp.Client(g.AddRef()))); err == nil || !strings.Contains(err.Error(), "has stopped") {
 		t.Errorf("answers() = %v, want that the object has stopped", err)
 	}
 }

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"capnproto.org/go/capnp/v3/server"
-
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
@@ -21,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 const (
@@ -262,7 +261,7 @@ func TestUploadsWaitOnlyAheadOfResults(t *testing.T) {
 			simulate(t, time.Minute, func(w *world) {
 				peers, methods := make(chan ticker.Subscriber, 1), greeting.GreeterMethods(nil, &w.object)
 				found := w.serveToPeer(fixture.Must(vat.Spawn[greeting.Greeter](w.node.Vat(),
-					func(_ []server.Method, g gate) []server.Method { return ticker.TickerMethods(methods, g) }, func() gate { return peers })))
+					func(_ []ref.Method, g gate) []ref.Method { return ticker.TickerMethods(methods, g) }, func() gate { return peers })))
 				fixture.Check(w.T, ticker.Ticker(found).Subscribe(w.Context(), ticker.Subscriber(greeting.NewGreeter(new(reports)))))
 				fixture.Must(found.Greet(w.Context(), "1000000"))
 				ctx, cancel := context.WithTimeout(w.Context(), time.Second)

@@ -8,9 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
-
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/nodetest"
@@ -50,11 +47,6 @@ var hosts = map[string]func(*world, factory) Factory{
 			return one(ctx, how)
 		}
 		return serveDurable(w, f)
-	},
-	"server of go-capnp": func(w *world, f factory) Factory {
-		x := vat.FromClient[Factory](w.host.Vat(), capnp.NewClient(server.New(FactoryMethods(nil, f), nil, nil)))
-		w.Cleanup(x.Release)
-		return x
 	},
 }
 
@@ -105,9 +97,6 @@ func TestGiveInEachWay(t *testing.T) {
 			},
 			"through another node": func(ctx context.Context) (Task, error) {
 				return vat.Give(ctx, vat.Give(ctx, vatwork.Find[Factory](w.host, "broker")).One(ctx, "")), nil
-			},
-			"from a server that go-capnp calls without the vat": func(ctx context.Context) (Task, error) {
-				return vat.Give(ctx, oneWithoutVat(ctx, w, w.give)), nil
 			},
 			"early": func(ctx context.Context) (Task, error) {
 				x := vat.Give(ctx, w.spawn())

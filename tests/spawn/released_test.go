@@ -72,21 +72,6 @@ func TestReleasedEarlyResult(t *testing.T) {
 	})
 }
 
-// So does the result of a server that go-capnp calls without the vat.
-func TestReleasedResultWithoutVat(t *testing.T) {
-	inWorld(t, func(w *world) {
-		x := TaskFunc(func(ctx context.Context) error {
-			return oneWithoutVat(ctx, w, func(context.Context, string) (Task, error) {
-				x := w.spawn()
-				defer x.Release()
-				return x, nil
-			}).Ping(ctx)
-		})
-		w.check(vatwork.Publish(w.Context(), w.host, "task", x))
-		w.wantRemedy(x.Ping(w.Context()), "a call")
-	})
-}
-
 // Only the released element of a list breaks. The call succeeds with its other results.
 func TestReleasedElement(t *testing.T) {
 	inWorld(t, func(w *world) {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
@@ -123,18 +122,6 @@ func (c caller) manyAsCapnpc(w *world, count uint32) (tasks []capnp.Client, rele
 		tasks = append(tasks, fixture.Must(list.At(i)))
 	}
 	return tasks, release
-}
-
-// oneWithoutVat makes a server of go-capnp run one, for the method with ctx, and returns its result.
-func oneWithoutVat(ctx context.Context, w *world, one func(context.Context, string) (Task, error)) Task {
-	client := capnp.NewClient(server.New(FactoryMethods(nil, factory{one: one}), nil, nil))
-	defer client.Release()
-	answer, release := client.SendCall(ctx, capnp.Send{
-		Method: factory_one, ArgsSize: capnp.ObjectSize{PointerCount: 1}, PlaceArgs: func(capnp.Struct) error { return nil },
-	})
-	defer release()
-	result := fixture.Must(fixture.Must(answer.Struct()).Ptr(0))
-	return vat.FromClient[Task](w.host.Vat(), result.Interface().Client().AddRef())
 }
 
 func pingAsCapnpc(ctx context.Context, x capnp.Client) error {

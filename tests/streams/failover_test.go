@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/follow"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
@@ -20,6 +18,7 @@ import (
 	"github.com/vatwork/vatwork/tests/twoparty"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 func losePower(w *world, host string)    { w.Partition(host) }
@@ -282,9 +281,9 @@ func TestRecipientOvertakesWaitingItems(t *testing.T) {
 	serve := func(w *world) {
 		w.offer("a", "file", w.actorOf("a", writer{file: &w.file}), vatwork.AsStandby())
 		w.open = func(at vatwork.Finder) twoparty.Upload {
-			return names.FindBehind[twoparty.Upload](at.Vat(), at.Directory, "file", func(ctx context.Context, c capnp.Client) (capnp.Client, error) {
+			return names.FindBehind[twoparty.Upload](at.Vat(), at.Directory, "file", func(ctx context.Context, c ref.Ref) (ref.Ref, error) {
 				follow.MarkDurable(ctx)
-				return c.AddRef(), nil
+				return c, nil
 			})
 		}
 	}

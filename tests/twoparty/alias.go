@@ -5,7 +5,8 @@ import (
 	"encoding/binary"
 
 	"capnproto.org/go/capnp/v3/schemas"
-	"capnproto.org/go/capnp/v3/server"
+
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // AliasID is a second ID of the interface Upload. Generated code tells every node of the process which methods are streaming. Only the
@@ -13,7 +14,7 @@ import (
 const AliasID = 0xa11a5a11a5a11a50
 
 // AliasMethods is like UploadMethods, for both IDs.
-func AliasMethods(to []server.Method, s UploadServer) []server.Method {
+func AliasMethods(to []ref.Method, s UploadServer) []ref.Method {
 	own := UploadMethods(nil, s)
 	to = append(to, own...)
 	for _, m := range own {

@@ -66,11 +66,10 @@ func (v *Vat) EachReference(f func(Reference) (goesOn bool)) {
 	})
 }
 
-// Identify returns the object of v that c refers to, and its name in vat.Vat.Tree if it is an actor. Both are zero for an
-// object of a peer. It takes ownership of c.
-func (v *Vat) Identify(c capnp.Client) (_ ObjectID, actor string) {
-	r := engine.FromClient(v.Local.Engine, c)
-	defer r.Release()
+// Identify returns the object of v that x refers to, and its name in vat.Vat.Tree if it is an actor. Both are zero for an
+// object of a peer.
+func (v *Vat) Identify(x engine.Boxed) (_ ObjectID, actor string) {
+	r := engine.RefIn(x)
 	if h := r.HostOf(); h != nil && v.HostAt(h.Name()) == h { // HostOf also finds the actors of other vats in this process.
 		actor = h.Name()
 	}

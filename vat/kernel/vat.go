@@ -80,9 +80,9 @@ func WithImplicitMetadata(ctx context.Context, pairs []string) context.Context {
 	return callctx.WithImplicit(ctx, pairs)
 }
 
-// These are the types of package relay that others use. A *vat.Relay converts to a *Relay.
+// These are the types of package relay that others use.
 type (
 	Relay         = relay.Relay
-	RelayDrain    = relay.Drain
+	RelayConfig   = relay.Config
 	DurableConfig = relay.DurableConfig
 )

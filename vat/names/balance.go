@@ -5,11 +5,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/flow"
-	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/relay"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -25,48 +26,51 @@ func FindBalanced[C ref.Kind](v *vat.Vat, directory func() Directory, name strin
 		return Find[C](v, directory, name) // whose calls fail
 	}
 	b := &balancer{connection: newConnection(name)}
-	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{Name: name, Distribute: b.next})
+	x, relay := kernel.Of(v).Relays.New(relay.Config{Name: name, Distribute: b.next, Label: b.connection})
 	b.relay = relay
 	for i := range b.finders {
-		f, c := newFinder(v, directory, name, published)
+		f, member := newFinder(v, directory, name, nil)
 		f.turn, f.balancer = uint16(i), b
-		b.finders[i], b.clients[i] = f, c
+		b.finders[i], b.refs[i] = f, member
 	}
-	b.group.At = func(slot uint8) capnp.Client { return b.clients[slot-1] }
-	withObject(c, func(o *session.Object) { o.Host.(interface{ SetGroup(*flow.Group) }).SetGroup(&b.group) })
+	b.group.At = func(slot uint8) graph.Destination { return b.destination(int(slot) - 1) }
+	b.relay.SetGroup(&b.group)
 	b.connection.finders = b.finders[:]
-	b.connection.attach(c)
 	for _, f := range b.finders {
 		go f.run()
 	}
 	go b.awaitEnd(v)
-	return vat.FromClient[C](v, c)
+	return kernel.As[C](v, x)
 }
 
 // A balancer distributes the calls on a balanced reference among several live references. Each live reference leads to a
 // different member if there are enough, and moves to the next member when its own is lost.
 type balancer struct {
-	relay      *vat.Relay
+	relay      *relay.Relay
 	connection *connection
 	finders    [balancedOver]*finder
-	clients    [balancedOver]capnp.Client // of finders; owned
-	last       atomic.Uint32              // counts calls
-	group      flow.Group                 // chooses the members for this vat's one-way messages and stream items
+	refs       [balancedOver]ref.Ref // of finders; owned
+	last       atomic.Uint32         // counts calls
+	group      flow.Group            // chooses the members for this vat's one-way messages and stream items
 
 	updating sync.Mutex // held by update, so that an older state never replaces a newer one
 }
 
-// next returns the reference for the next call. It prefers references with a host. It does not
-// block.
-func (b *balancer) next() capnp.Client {
+// next returns the destination for the next call, on the loop. It prefers references with a host.
+func (b *balancer) next() graph.Destination {
 	first := int(b.last.Add(1) % balancedOver)
 	for i := range balancedOver {
 		at := (first + i) % balancedOver
 		if now, _ := b.finders[at].connection.get(); now.Err == nil {
-			return b.clients[at]
+			return b.destination(at)
 		}
 	}
-	return b.clients[first]
+	return b.destination(first)
+}
+
+// destination returns the relay of a finder, on the loop. The caller must release it.
+func (b *balancer) destination(i int) graph.Destination {
+	return engine.RefIn(b.refs[i]).DestinationFor(b.relay.Engine())
 }
 
 // update sets the connection of the balanced reference after one of its finders has a new connection.
@@ -100,8 +104,8 @@ func (b *balancer) awaitEnd(v *vat.Vat) {
 	case <-v.Done():
 		b.relay.End(errUnused) // next is not called after that.
 	}
-	for _, c := range b.clients {
-		c.Release()
+	for _, x := range b.refs {
+		x.Release()
 	}
 	for _, f := range b.finders {
 		<-f.connection.ended

@@ -41,7 +41,7 @@ func chaos(t *testing.T, world *sim.World) {
 				published.tasks.Go(func() { _, _ = registry.Withdraw(context.Background(), name, id(at)) })
 				continue
 			}
-			what, role := tc.nodes[at].object(t), Sole
+			what, role := tc.nodes[at].kept(t), Sole
 			if name == "group" || name == "both" && chance.IntN(2) == 0 {
 				role = Role(1 + chance.IntN(2))
 			}

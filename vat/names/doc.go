@@ -16,7 +16,7 @@
 // up again.
 //
 // [Registry] is one node's part of the registry, and is needed only by programs that assemble their own nodes. The
-// interface is in namesapi/names.capnp.
+// interface is in internal/api/directoryapi/names.capnp.
 //
 // # Holders
 //

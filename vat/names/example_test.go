@@ -41,7 +41,7 @@ func Example() {
 		return must(vat.New(cfg))
 	}
 	registry := names.New(names.Config{ID: "plain:node", Name: "node"})
-	node := start("node", vat.Config{BootstrapFor: registry.BootstrapFor})
+	node := start("node", vat.Config{OfferFor: registry.OfferFor})
 	defer node.Close()
 	defer registry.Close()
 	registry.Start(node) // in a cluster, its callbacks call registry.Joined and registry.Departed

@@ -4,20 +4,19 @@ import (
 	"context"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/follow"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // This file keeps the order of a reconnecting reference's calls when it moves.
 
 // depart leaves a host that gets no more calls. It waits for the earlier ones to begin, so that calls on the next host don't
-// overtake them. It takes ownership of h, and of last, the client to which the relay sent them. isSame says that the next
+// overtake them. It takes ownership of h, and of last, the reference to which the relay sent them. isSame says that the next
 // host has the same object.
 //
 // answered is called, perhaps twice, when the host has answered or is lost. Streams wait for that, because their items fail with a
 // silent host. They don't wait for the items at a host that answers, whose object may be stuck for good.
-func (f *finder) depart(ctx context.Context, h *offer, last capnp.Client, isSame bool, answered func()) {
+func (f *finder) depart(ctx context.Context, h *offer, last ref.Ref, isSame bool, answered func()) {
 	var onStall follow.OnStall
 	if !isSame && !h.isDurable && f.balancer == nil { // Otherwise the next calls enter the same mailbox, or have no order.
 		onStall = f.waitOrWithdraw
@@ -35,7 +34,7 @@ func (f *finder) depart(ctx context.Context, h *offer, last capnp.Client, isSame
 
 // waitOrWithdraw implements follow.OnStall. A busy object looks like a hung one, so it waits for queued calls as long as that
 // delays no other, and withdraws them when the move can't wait any more.
-func (f *finder) waitOrWithdraw(ctx context.Context, former capnp.Client, stalled time.Duration) (keepsWaiting bool) {
+func (f *finder) waitOrWithdraw(ctx context.Context, former ref.Ref, stalled time.Duration) (keepsWaiting bool) {
 	mayWait := stalled < withdrawAfter || stalled < longestLeave && !f.drain.HasCalls()
 	return follow.Withdraw(ctx, former, f.route, mayWait) > 0 && stalled < longestLeave
 }
@@ -49,8 +48,8 @@ const (
 	withdrawAfter = 3 * time.Second // how long they wait for earlier calls at a former host that begins none; beyond: those are withdrawn
 )
 
-// leave releases h when all calls on it have arrived, or after longestLeave. last is the client to which the relay sent them.
-func (f *finder) leave(h *offer, last capnp.Client) (isInTime bool) {
+// leave releases h when all calls on it have arrived, or after longestLeave. last is the reference to which the relay sent them.
+func (f *finder) leave(h *offer, last ref.Ref) (isInTime bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), longestLeave)
 	defer cancel()
 	follow.Arrived(ctx, last)

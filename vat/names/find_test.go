@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A guestbook counts how often each name was greeted, over all hosts.
@@ -63,7 +64,7 @@ func call(ctx context.Context, g greeting.Greeter, name string) error {
 // serve publishes a bookkeeper at a node.
 func (tc *testCluster) serve(at string, b bookkeeper) {
 	tc.t.Helper()
-	if err := tc.nodes[at].registry.Publish(tc.t.Context(), "book", capnp.Client(greeting.Greeter_ServerToClient(b))); err != nil {
+	if err := tc.nodes[at].publish(tc.t.Context(), "book", capnp.Client(greeting.Greeter_ServerToClient(b))); err != nil {
 		tc.t.Fatal(err)
 	}
 }
@@ -231,12 +232,12 @@ func TestFindAfterPartition(t *testing.T) {
 		defer tc.close()
 		tc.serve("a", bookkeeper{guestbook: newGuestbook()})
 		n, failures := tc.nodes["b"], 0
-		g := FindBehind[greeting.Greeter](n.vat, n.registry.Local, "book", func(_ context.Context, c capnp.Client) (capnp.Client, error) {
+		g := FindBehind[greeting.Greeter](n.vat, n.registry.Local, "book", func(_ context.Context, c ref.Ref) (ref.Ref, error) {
 			if failures > 0 {
 				failures--
-				return capnp.Client{}, disconnected("an old session has ended")
+				return ref.Ref{}, disconnected("an old session has ended")
 			}
-			return c.AddRef(), nil
+			return c, nil
 		})
 		defer g.Release()
 		if err := Ready(t.Context(), g); err != nil {
@@ -272,11 +273,11 @@ func TestFindBrokenObject(t *testing.T) {
 		tc.serve("a", bookkeeper{guestbook: newGuestbook()})
 		n := tc.nodes["client"]
 		attempts := 0
-		g := FindBehind[greeting.Greeter](n.vat, n.registry.Local, "book", func(context.Context, capnp.Client) (capnp.Client, error) {
+		g := FindBehind[greeting.Greeter](n.vat, n.registry.Local, "book", func(context.Context, ref.Ref) (ref.Ref, error) {
 			if attempts++; attempts > 100 {
-				return capnp.Client{}, errors.New("too many attempts")
+				return ref.Ref{}, errors.New("too many attempts")
 			}
-			return capnp.ErrorClient(errors.New("broken")), nil
+			return ref.Broken(errors.New("broken")), nil
 		})
 		time.Sleep(time.Minute)
 		g.Release()
@@ -294,8 +295,8 @@ func TestReadyWithoutFuture(t *testing.T) {
 		defer tc.close()
 		tc.serve("a", bookkeeper{guestbook: newGuestbook()})
 		n := tc.nodes["client"]
-		refused := FindBehind[greeting.Greeter](n.vat, n.registry.Local, "book", func(context.Context, capnp.Client) (capnp.Client, error) {
-			return capnp.Client{}, errors.New("revoked")
+		refused := FindBehind[greeting.Greeter](n.vat, n.registry.Local, "book", func(context.Context, ref.Ref) (ref.Ref, error) {
+			return ref.Ref{}, errors.New("revoked")
 		})
 		defer refused.Release()
 		orphan := Find[greeting.Greeter](n.vat, n.registry.Local, "nothing")
@@ -431,7 +432,7 @@ func TestFinderLeavesSilentHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, "client")
 		defer tc.close()
-		silent, resolver := vat.NewPromise[capnp.Client](tc.nodes["client"].vat)
+		silent, resolver := vat.NewPromise[ref.Ref](tc.nodes["client"].vat)
 		defer resolver.Reject(errUnused)
 		left := make(chan struct{})
 		go func() {

@@ -7,26 +7,26 @@ import (
 	"sync"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/kernel"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // This file lets all reconnecting references that find a name in one directory share a watch, so that MaxWatches counts names.
 
-// sharedWatches has the watches at one directory. It is stored in the metadata of the directory's client.
+// sharedWatches has the watches of one vat.
 type sharedWatches struct {
 	mu  sync.Mutex // guards all, and the fields of the watches
 	all map[watchKey]*sharedWatch
 }
 
-// sharedWatchesKey is the key of the sharedWatches in that metadata.
-type sharedWatchesKey struct{}
-
 type watchKey struct {
+	directory engine.Endpoint
 	name      string
 	moreTurns uint8
 }
@@ -42,26 +42,16 @@ type sharedWatch struct {
 	changed chan struct{} // closed and replaced by each change of records or err
 }
 
-// sharedWatchesOf returns the watches at a directory, which may be null.
-func sharedWatchesOf(directory capnp.Client) *sharedWatches {
-	ws := &sharedWatches{all: map[watchKey]*sharedWatch{}}
-	s := directory.Snapshot()
-	defer s.Release()
-	if !s.IsValid() {
-		return ws
+func sharedWatchesOf(v *vat.Vat) *sharedWatches {
+	place := kernel.Attached[sharedWatches](v)
+	if place.Load() == nil {
+		place.CompareAndSwap(nil, &sharedWatches{all: map[watchKey]*sharedWatch{}})
 	}
-	md := s.Metadata()
-	md.Lock()
-	defer md.Unlock()
-	if known, ok := md.Get(sharedWatchesKey{}); ok {
-		return known.(*sharedWatches)
-	}
-	md.Put(sharedWatchesKey{}, ws)
-	return ws
+	return place.Load()
 }
 
 // join adds a user to a watch, which it starts if necessary. It borrows directory. The caller must call leave.
-func (ws *sharedWatches) join(v *vat.Vat, directory capnp.Client, key watchKey) *sharedWatch {
+func (ws *sharedWatches) join(directory ref.Ref, key watchKey) *sharedWatch {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.all[key]
@@ -69,7 +59,7 @@ func (ws *sharedWatches) join(v *vat.Vat, directory capnp.Client, key watchKey) 
 		ctx, cancel := context.WithCancel(context.Background())
 		w = &sharedWatch{key: key, cancel: cancel, changed: make(chan struct{})}
 		ws.all[key] = w
-		go ws.run(ctx, w, v, directory.AddRef())
+		go ws.run(ctx, w, directoryapi.Directory{Ref: kernel.Copy(directory)})
 	}
 	w.users++
 	return w
@@ -88,10 +78,9 @@ func (ws *sharedWatches) leave(w *sharedWatch) {
 }
 
 // run keeps w up to date. It takes ownership of directory.
-func (ws *sharedWatches) run(ctx context.Context, w *sharedWatch, v *vat.Vat, directory capnp.Client) {
-	d := vat.FromClient[directoryapi.Directory](v, directory)
-	defer d.Release()
-	for records, err := range watchTurns(ctx, d, w.key.name, w.key.moreTurns) {
+func (ws *sharedWatches) run(ctx context.Context, w *sharedWatch, directory directoryapi.Directory) {
+	defer directory.Release()
+	for records, err := range watchTurns(ctx, directory, w.key.name, w.key.moreTurns) {
 		ws.mu.Lock()
 		w.records, w.err = records, err
 		close(w.changed)
@@ -110,13 +99,13 @@ func (ws *sharedWatches) latest(w *sharedWatch) ([]Record, <-chan struct{}, erro
 // watch is like [Watch], for the name and the turn of f.
 func (f *finder) watch(ctx context.Context) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		key := watchKey{name: f.name}
+		directory := f.currentDirectory()
+		key := watchKey{directory: engine.RefIn(directory).Endpoint(), name: f.name}
 		if f.balancer != nil {
 			key.moreTurns = balancedOver - 1
 		}
-		directory := capnp.Client(f.directory())
-		ws := sharedWatchesOf(directory)
-		w := ws.join(f.vat, directory, key)
+		ws := sharedWatchesOf(f.vat)
+		w := ws.join(directory.Ref, key)
 		defer ws.leave(w)
 		directory.Release()
 		var last Record
@@ -150,7 +139,7 @@ func isBeyondMaxWatches(err error) bool {
 // refuseCalls fails all calls with why until the directory has room for a watch. Without one, they would stay at a host that the
 // name has left.
 func (f *finder) refuseCalls(ctx context.Context, why error) {
-	f.relay.Connect(capnp.ErrorClient(fault.ErrorOf(fault.Unsent(why))))
+	f.relay.Connect(ref.Broken(fault.ErrorOf(fault.Unsent(why))))
 	defer func() { f.relay.Hold().Release() }()
 	for isBeyondMaxWatches(why) {
 		select {

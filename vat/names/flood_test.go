@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // waiting returns how many calls of other vats wait for members at a node.
@@ -83,14 +83,10 @@ func TestListPages(t *testing.T) {
 	}
 	tc.guest("x")
 	d := tc.at("x", "a")
-	answer, release := d.List(t.Context(), nil)
+	directory, release := d.borrow()
 	defer release()
-	res, err := answer.Struct()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if entries, err := res.Entries(); err != nil || entries.Len() != MaxPage || !res.More() {
-		t.Errorf("the first page has %d entries, %v, more: %v; want %d and more", entries.Len(), err, res.More(), MaxPage)
+	if entries, more, err := directory.List(t.Context(), ""); err != nil || len(entries) != MaxPage || !more {
+		t.Errorf("the first page has %d entries, %v, more: %v; want %d and more", len(entries), err, more, MaxPage)
 	}
 	all, err := List(t.Context(), d)
 	if err != nil || len(all) != n {
@@ -110,13 +106,13 @@ func TestListPages(t *testing.T) {
 func TestOneServerForEachVat(t *testing.T) {
 	tc := newTestCluster(t, "a")
 	r := tc.nodes["a"].registry
-	first, second := r.BootstrapFor(id("x")), r.BootstrapFor(id("x"))
+	first, second := ref.Of(r.OfferFor(id("x"))), ref.Of(r.OfferFor(id("x")))
 	defer second.Release()
 	if !first.IsSame(second) {
 		t.Error("a vat has two directories at one node")
 	}
 	first.Release()
-	other := r.BootstrapFor(id("y"))
+	other := ref.Of(r.OfferFor(id("y")))
 	if other.IsSame(second) {
 		t.Error("two vats have one directory")
 	}
@@ -126,10 +122,9 @@ func TestOneServerForEachVat(t *testing.T) {
 		defer r.mu.Unlock()
 		return len(r.servers) == 1
 	})
-	capnpbugs.SkipIfOff(t) // Only they keep a server's own client alive while it passes through a vat.
 	d := tc.own("a")
 	one := tc.publish(d, "n", tc.nodes["a"].object(t))
-	if two := tc.publish(d, "n", tc.nodes["a"].object(t)); !capnp.Client(one).IsSame(capnp.Client(two)) {
+	if two := tc.publish(d, "n", tc.nodes["a"].object(t)); !one.IsSame(two) {
 		t.Error("a name has two publications")
 	}
 }
@@ -143,7 +138,7 @@ func TestWatchesBounded(t *testing.T) {
 		const beyond = 10
 		errs := make(chan error, MaxWatches+beyond)
 		for range MaxWatches + beyond {
-			go func() { _, err := ended(t.Context(), p); errs <- err }()
+			go func() { _, err := p.Ended(t.Context()); errs <- err }()
 		}
 		synctest.Wait()
 		if len(errs) != beyond {

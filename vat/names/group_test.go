@@ -16,13 +16,14 @@ import (
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // join publishes a bookkeeper for a group.
 func (tc *testCluster) join(at string, b *guestbook, opt PublishOption) {
 	tc.t.Helper()
 	c := capnp.Client(greeting.Greeter_ServerToClient(bookkeeper{guestbook: b}))
-	if err := tc.nodes[at].registry.Publish(tc.t.Context(), "book", c, opt); err != nil {
+	if err := tc.nodes[at].publish(tc.t.Context(), "book", c, opt); err != nil {
 		tc.t.Fatal(err)
 	}
 }
@@ -85,7 +86,7 @@ func TestGroupSpreads(t *testing.T) {
 func TestGroupExcludesSole(t *testing.T) {
 	tc := newTestCluster(t, "a", "b", "c")
 	publish := func(at, name string, opts ...PublishOption) error {
-		return tc.nodes[at].registry.Publish(t.Context(), name, tc.nodes[at].object(t), opts...)
+		return tc.nodes[at].publish(t.Context(), name, tc.nodes[at].object(t), opts...)
 	}
 	for _, tt := range []struct {
 		at, name string
@@ -136,7 +137,7 @@ func TestGroupJoinedAtOnce(t *testing.T) {
 	for _, at := range nodes {
 		c := tc.nodes[at].object(t)
 		all.Go(func() {
-			if err := tc.nodes[at].registry.Publish(t.Context(), "g", c, InGroup()); err != nil {
+			if err := tc.nodes[at].publish(t.Context(), "g", c, InGroup()); err != nil {
 				t.Errorf("Publish() at %s = %v", at, err)
 			}
 		})
@@ -268,7 +269,7 @@ func TestGroupSlowMember(t *testing.T) {
 		if err := Ready(t.Context(), g); err != nil {
 			t.Fatal(err)
 		}
-		var host capnp.Client
+		var host ref.Ref
 		refuse := func() { // a second call makes it accept again
 			r := tc.nodes["active"].registry
 			r.mu.Lock()

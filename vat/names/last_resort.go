@@ -5,18 +5,16 @@ import (
 	"slices"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/base/errcode"
 	"github.com/vatwork/vatwork/internal/base/stop"
-	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/internal/gocapnp"
-	"github.com/vatwork/vatwork/vat/internal/peers"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/kernel"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A stopping node's last calls may wait for a callback to one of its own names. If that name has no other host, the
@@ -82,11 +80,11 @@ func (r *Registry) askHolder(ctx context.Context, held Record, q query) offer {
 	ctx, cancel := context.WithTimeout(vat.WithMetadata(ctx, lastResort, use), lastResortPatience)
 	defer cancel()
 	if !r.isConnected(held) {
-		addresses := r.adapter().Connections.(*peers.Peers).AddressesOfLeaver(rpc.VatID(held.Holder))
+		addresses := kernel.Of(r.vatWhenReady()).Peers.AddressesOfLeaver(rpc.VatID(held.Holder))
 		if !q.hasToken || len(addresses) == 0 { // Only a token suggests that the holder is still there.
 			return offer{}
 		}
-		defer r.vat.Bootstrap(ctx, held.Holder, addresses...).Release()
+		defer vat.Bootstrap[ref.Ref](ctx, r.vat, held.Holder, addresses...).Release()
 	}
 	o, _ := r.getAt(ctx, held.Holder, q)
 	return o
@@ -110,7 +108,7 @@ func (r *Registry) formerHolders(q query) []Record {
 
 // possibleHolders returns a record for each stopping member. A node never learns the names of those that left before it joined.
 func (r *Registry) possibleHolders(name string) (all []Record) {
-	for _, peer := range r.adapter().Core.Drain.StoppingPeers() {
+	for _, peer := range kernel.Of(r.vatWhenReady()).Core.Drain.StoppingPeers() {
 		if id := transport.VatID(peer); r.cfg.Member(id) != "" {
 			all = append(all, Record{Name: name, State: Gone, Holder: id, Publisher: id})
 		}
@@ -120,17 +118,9 @@ func (r *Registry) possibleHolders(name string) (all []Record) {
 
 // isConnected reports whether the holder of a record can be asked without a dial.
 func (r *Registry) isConnected(held Record) (is bool) {
-	local := r.adapter()
+	local := kernel.Of(r.vatWhenReady()).Local
 	local.Loop.Run(func() { is = held.Holder == r.cfg.ID || local.Core.HasOpenSession(rpc.VatID(held.Holder)) })
 	return is
-}
-
-// adapter returns the inside of the registry's vat.
-func (r *Registry) adapter() *gocapnp.Adapter {
-	<-r.ready
-	d := r.Local()
-	defer d.Release()
-	return gocapnp.AdapterOf(capnp.Client(d))
 }
 
 // hasToken reports whether the method with ctx works for a stopping vat.
@@ -145,7 +135,7 @@ func (r *Registry) hasToken(ctx context.Context) bool {
 
 // offerAsLastResort returns this node's offer for a lookup that has found no other host.
 func (r *Registry) offerAsLastResort(q query) (offer, error) {
-	isDraining := r.adapter().IsDraining()
+	isDraining := kernel.Of(r.vatWhenReady()).Local.IsDraining()
 	r.mu.Lock()
 	if r.host.IsValid() { // The node has not retired yet.
 		defer r.mu.Unlock()
@@ -156,20 +146,20 @@ func (r *Registry) offerAsLastResort(q query) (offer, error) {
 		r.mu.Unlock()
 		return offer{}, errClosing
 	}
-	o := offer{cap: p.published.AddRef()}
+	o := offer{cap: kernel.Copy(p.published)}
 	r.mu.Unlock()
 
-	applicant := stop.Applicant{Peer: string(q.client), HasToken: q.hasToken}
+	var object *engine.Ref
 	if q.isLive { // Otherwise the vat judges each call.
-		applicant.Object = o.cap
+		object = engine.RefIn(o.cap)
 	}
-	pass := kernel.Of(r.vat).Stop.Admit(applicant)
+	pass := kernel.Of(r.vat).Stop.Admit(stop.Applicant{Peer: string(q.client), HasToken: q.hasToken}, object)
 	switch {
 	case pass == nil:
 		o.release()
 		return offer{}, errClosing
 	case q.isLive:
-		o.host = capnp.Client(vatnet.Watched_ServerToClient(&hostServer{name: r.cfg.Name, stopping: pass.Recalled, onUnused: pass.End}))
+		o.host, _ = (&hostServer{name: r.cfg.Name, stopping: pass.Recalled}).serve(pass.End)
 	default:
 		pass.End()
 	}

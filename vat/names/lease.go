@@ -3,10 +3,10 @@ package names
 import (
 	"slices"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/base/errcode"
-	"github.com/vatwork/vatwork/internal/base/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/kernel"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // This file tells reconnecting references that their name leads to another object. The former holder watches the name for
@@ -17,7 +17,7 @@ const superseded errcode.Code = "name was published again"
 
 // A lease is the host capability in the offers of one published object. Registry.mu guards it.
 type lease struct {
-	client     capnp.WeakClient
+	server     engine.Weak
 	object     *publishedObject
 	superseded chan struct{}
 }
@@ -31,32 +31,31 @@ type publishedObject struct {
 }
 
 // leaseLocked returns the host capability for an offer of p. The caller must hold mu, and release the result.
-func (r *Registry) leaseLocked(p *publication, isForSelf bool) capnp.Client {
+func (r *Registry) leaseLocked(p *publication, isForSelf bool) (x ref.Ref) {
 	current := &p.object.forOthers
 	if isForSelf {
 		current = &p.object.forSelf
 	}
 	if l := *current; l != nil {
-		if c, ok := l.client.AddRef(); ok && c.IsValid() {
-			return c
+		if x = revive(l.server); x.IsValid() {
+			return x
 		}
 	}
 	name, l := p.own.Name, &lease{object: p.object, superseded: make(chan struct{})}
 	server := &hostServer{name: r.cfg.Name, superseded: l.superseded}
-	var node capnp.Client // makes Retire wait
+	var node ref.Ref // makes Retire wait
 	if !isForSelf {
-		node, server.stopping = r.host.AddRef(), r.hostServer.stopping
+		node, server.stopping = kernel.Copy(r.host), r.hostServer.stopping
 	}
-	server.onUnused = func() {
+	x, l.server = server.serve(func() {
 		node.Release()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.removeLeasesLocked(name, func(x *lease) bool { return x == l })
-	}
-	c := capnp.Client(vatnet.Watched_ServerToClient(server))
-	l.client, *current = c.WeakRef(), l
+		r.removeLeasesLocked(name, func(other *lease) bool { return other == l })
+	})
+	*current = l
 	r.leases[name] = append(r.leases[name], l)
-	return c
+	return x
 }
 
 // supersedeLocked ends the leases of objects that have lost a name, if another object has it. Until then, references keep

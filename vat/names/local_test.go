@@ -16,7 +16,7 @@ import (
 func TestLocalDirectory(t *testing.T) {
 	memory := transport.NewMemory()
 	registry := names.New(names.Config{ID: "plain:node", Name: "node"})
-	node := must(vat.New(vat.Config{Network: must(memory.Vat("node", transport.Config{})), BootstrapFor: registry.BootstrapFor}))
+	node := must(vat.New(vat.Config{Network: must(memory.Vat("node", transport.Config{})), OfferFor: registry.OfferFor}))
 	defer node.Close()
 	defer registry.Close()
 	registry.Start(node)

@@ -13,11 +13,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/sim"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/names/namesapi"
+	"github.com/vatwork/vatwork/vat/kernel"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 func TestMain(m *testing.M) {
@@ -83,7 +85,7 @@ func (tc *testCluster) start(name string) *testNode {
 	r := New(Config{ID: id(name), Name: name, Member: func(v transport.VatID) string {
 		return strings.TrimPrefix(string(v), "plain:")
 	}})
-	n := tc.startVat(name, vat.Config{BootstrapFor: r.BootstrapFor})
+	n := tc.startVat(name, vat.Config{OfferFor: r.OfferFor})
 	n.registry = r
 	r.Start(n.vat)
 	return n
@@ -184,23 +186,36 @@ func (n *testNode) object(t *testing.T) capnp.Client {
 	return capnp.Client(c)
 }
 
-// publish returns the publication of c, unlike Publish. It takes ownership of c.
-func publish(ctx context.Context, d Directory, name string, c capnp.Client) (namesapi.Publication, error) {
-	answer, release := d.Publish(ctx, func(p namesapi.Directory_publish_Params) error {
-		if err := p.SetName(name); err != nil {
-			return err
-		}
-		return p.SetCap(c)
-	})
-	defer release()
-	res, err := answer.Struct()
-	if err != nil {
-		return namesapi.Publication{}, err
-	}
-	return res.Publication().AddRef(), nil
+// kept returns a new greeter as the registry keeps it. The caller must release it.
+func (n *testNode) kept(t *testing.T) ref.Ref {
+	c := n.object(t)
+	defer c.Release()
+	return kernel.Keep(n.vat, c)
 }
 
-func (tc *testCluster) publish(d Directory, name string, c capnp.Client) namesapi.Publication {
+// publish returns the publication of c, unlike Publish. It takes ownership of c.
+func publish(ctx context.Context, d Directory, name string, c capnp.Client) (directoryapi.Publication, error) {
+	defer c.Release()
+	directory, release := d.borrow()
+	defer release()
+	object, releaseObject := kernel.Borrow(c)
+	defer releaseObject()
+	p := directory.Publish(ctx, name, object, directoryapi.RoleSole)
+	if err := p.Resolve(ctx); err != nil {
+		p.Release()
+		return directoryapi.Publication{}, err
+	}
+	return p, nil
+}
+
+// publish publishes c as the node itself. It takes ownership of c.
+func (n *testNode) publish(ctx context.Context, name string, c capnp.Client, opts ...PublishOption) error {
+	x := vat.FromClient[ref.Ref](n.vat, c)
+	defer x.Release()
+	return n.registry.Publish(ctx, name, x, opts...)
+}
+
+func (tc *testCluster) publish(d Directory, name string, c capnp.Client) directoryapi.Publication {
 	tc.t.Helper()
 	p, err := publish(tc.t.Context(), d, name, c)
 	if err != nil {
@@ -212,9 +227,15 @@ func (tc *testCluster) publish(d Directory, name string, c capnp.Client) namesap
 
 // greet looks a name up, and calls the greeter before the look-up has returned.
 func greet(ctx context.Context, d Directory, name string) (string, error) {
-	found, release := d.Lookup(ctx, func(p namesapi.Directory_lookup_Params) error { return p.SetName(name) })
+	directory, release := d.borrow()
 	defer release()
-	answer, free := greeting.Greeter(found.Cap()).Greet(ctx, func(p greeting.Greeter_greet_Params) error { return p.SetName("you") })
+	object, host, wait := directory.Lookup(ctx, name, false, 0)
+	defer func() { _, _ = wait() }()
+	defer host.Release()
+	defer object.Release()
+	c := vat.ToClient(nil, object)
+	defer c.Release()
+	answer, free := greeting.Greeter(c).Greet(ctx, func(p greeting.Greeter_greet_Params) error { return p.SetName("you") })
 	defer free()
 	res, err := answer.Struct()
 	if err != nil {
@@ -246,16 +267,6 @@ func (tc *testCluster) known(at, name string) Record {
 	defer r.mu.Unlock()
 	found, _ := r.table.find(name)
 	return found
-}
-
-func ended(ctx context.Context, p namesapi.Publication) (string, error) {
-	answer, release := p.Ended(ctx, nil)
-	defer release()
-	res, err := answer.Struct()
-	if err != nil {
-		return "", err
-	}
-	return res.Why()
 }
 
 // say returns the greeting of c, or the text of the error.

@@ -92,5 +92,5 @@ func (s *directoryServer) Get(ctx context.Context, name string, live bool) (held
 		q.hasToken = use == forTokenCalls
 		o, err = s.registry.offerAsLastResort(q)
 	}
-	return o.cap.IsValid(), forResults[ref.Ref](ctx, o.cap), forResults[ref.Ref](ctx, o.host), err
+	return o.cap.IsValid(), vat.Give(ctx, o.cap), vat.Give(ctx, o.host), err
 }

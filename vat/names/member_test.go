@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // logged collects the log of a registry.
@@ -96,7 +97,7 @@ func TestMemberUnaware(t *testing.T) {
 				var log logged
 				r.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 				r.Joined(id("old"))
-				if err := r.Publish(t.Context(), "n", tc.nodes["new"].object(t)); err != nil {
+				if err := tc.nodes["new"].publish(t.Context(), "n", tc.nodes["new"].object(t)); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(tt.after)
@@ -116,11 +117,11 @@ func TestMemberUnaware(t *testing.T) {
 // forge makes a member hold a name without a claim, with a date of 1970.
 func (n *testNode) forge(t *testing.T, name string) {
 	t.Helper()
-	r := n.registry
+	r, object := n.registry, n.kept(t)
 	r.mu.Lock()
 	o := &ownName{Record: Record{Name: name, State: Live, Holder: r.cfg.ID, Publisher: r.cfg.ID, Stamp: 1}}
 	r.table.own[name] = o
-	err := r.holdLocked(o, n.object(t), nil)
+	err := r.holdLocked(o, object, nil)
 	r.mu.Unlock()
 	if err != nil {
 		t.Fatal(err)
@@ -163,7 +164,7 @@ func TestForgedDate(t *testing.T) {
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
-			if why, err := ended(ctx, p); err == nil {
+			if why, err := p.Ended(ctx); err == nil {
 				t.Errorf("the publication has ended: %s", why)
 			}
 			if n := log.count("level=ERROR"); n != 1 {
@@ -182,9 +183,9 @@ func TestMemberWasConfined(t *testing.T) {
 		if lobby.isMember(peer) {
 			return directoryapi.Outsider{}
 		}
-		return directoryapi.Outsider{IsConfined: true, Find: func(context.Context, string) (capnp.Client, error) { return capnp.Client{}, nil }}
+		return directoryapi.Outsider{IsConfined: true, Find: func(context.Context, string) (ref.Ref, error) { return ref.Ref{}, nil }}
 	}})
-	n := tc.startVat("lobby", vat.Config{BootstrapFor: lobby.BootstrapFor})
+	n := tc.startVat("lobby", vat.Config{OfferFor: lobby.OfferFor})
 	n.registry = lobby
 	lobby.Start(n.vat)
 

@@ -31,8 +31,8 @@ func Members[C ref.Kind](ctx context.Context, directory Directory, name string) 
 	if err := CheckName(name); err != nil {
 		return nil, err
 	}
-	d, e := callable(directory)
-	defer d.Release()
+	d, release := directory.borrow()
+	defer release()
 	count, err := countActive(ctx, d, name)
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func Members[C ref.Kind](ctx context.Context, directory Directory, name string) 
 	for _, m := range found {
 		isKnown := slices.ContainsFunc(members, func(x Member[C]) bool { return x.Holder == m.Holder })
 		if m.Object.IsValid() && !isKnown {
-			members = append(members, Member[C]{m.Record, engine.As[C](e, engine.RefIn(m.Object))})
+			members = append(members, Member[C]{m.Record, engine.As[C](nil, engine.RefIn(m.Object))})
 		} else {
 			m.Object.Release()
 		}

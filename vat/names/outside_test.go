@@ -20,7 +20,7 @@ func TestDirectoryWithoutVat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	node, err := vat.New(vat.Config{Network: network, BootstrapFor: registry.BootstrapFor})
+	node, err := vat.New(vat.Config{Network: network, OfferFor: registry.OfferFor})
 	if err != nil {
 		t.Fatal(err)
 	}

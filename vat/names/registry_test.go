@@ -12,8 +12,9 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
+
 	"github.com/vatwork/vatwork/examples/hello/greeting"
-	"github.com/vatwork/vatwork/vat/names/namesapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 )
 
 // All nodes find an object that was published at one node, until it is withdrawn.
@@ -29,9 +30,10 @@ func TestPublishAndLookup(t *testing.T) {
 			t.Errorf("List at %s = %+v, want greeter", name, all)
 		}
 	}
-	_, release := p.Withdraw(t.Context(), nil)
-	defer release()
-	if why, err := ended(t.Context(), p); err != nil || why != "withdrawn" {
+	if err := p.Withdraw(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if why, err := p.Ended(t.Context()); err != nil || why != "withdrawn" {
 		t.Errorf("ended = %q, %v; want withdrawn", why, err)
 	}
 	for _, name := range []string{"a", "b", "c"} {
@@ -55,13 +57,10 @@ func TestLookupHandedOff(t *testing.T) {
 			}
 			tc.publish(publisher, "greeter", tc.nodes[host].object(t))
 			d := tc.at("guest", "a")
-			found, release := d.Lookup(t.Context(), func(p namesapi.Directory_lookup_Params) error { return p.SetName("greeter") })
-			defer release()
-			res, err := found.Struct()
+			c, err := Lookup[capnp.Client](t.Context(), d, "greeter")
 			if err != nil {
 				t.Fatal(err)
 			}
-			c := res.Cap().AddRef()
 			defer c.Release()
 			want := "hello you, from " + host
 			if got := say(t, c); got != want {
@@ -102,9 +101,9 @@ func TestPublisherAlone(t *testing.T) {
 }
 
 func claimAs(tc *testCluster, guest, host, name string) error {
-	answer, release := namesapi.Peer(tc.at(guest, host)).Claim(tc.t.Context(), func(p namesapi.Peer_claim_Params) error { return p.SetName(name) })
+	d, release := tc.at(guest, host).borrow()
 	defer release()
-	_, err := answer.Struct()
+	_, _, err := directoryapi.Peer(d).Claim(tc.t.Context(), name, 0, false)
 	return err
 }
 
@@ -158,15 +157,16 @@ func TestPartition(t *testing.T) {
 	tc.wantGreeting(tc.own("b"), "both", "b")
 	tc.wantGreeting(tc.own("b"), "old a", "b")
 	passing := tc.publish(tc.own("b"), "old a, too", tc.nodes["b"].object(t))
-	_, release := passing.Withdraw(t.Context(), nil)
-	defer release()
-	if why, err := ended(t.Context(), passing); err != nil || tc.known("b", "old a, too").State != Absent {
+	if err := passing.Withdraw(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if why, err := passing.Ended(t.Context()); err != nil || tc.known("b", "old a, too").State != Absent {
 		t.Errorf("after Withdraw: ended = %q, %v; known = %+v, want none", why, err, tc.known("b", "old a, too"))
 	}
 
 	tc.meet("a", "b")
-	for _, p := range []namesapi.Publication{late, takeover} {
-		why, err := ended(t.Context(), p)
+	for _, p := range []directoryapi.Publication{late, takeover} {
+		why, err := p.Ended(t.Context())
 		if want := "lost to a, which published the name earlier, at node a"; err != nil || why != want {
 			t.Errorf("ended of the later publication = %q, %v; want %q", why, err, want)
 		}
@@ -183,7 +183,7 @@ func TestPartition(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if why, err := ended(ctx, early); err == nil {
+	if why, err := early.Ended(ctx); err == nil {
 		t.Errorf("ended of the earlier publication = %q, want none", why)
 	}
 }
@@ -296,7 +296,7 @@ func TestPublishCatchesUp(t *testing.T) {
 	tc.publish(tc.own("a"), "n", tc.nodes["a"].object(t))
 	b := tc.start("b").registry
 	b.cfg.CatchUp = func(context.Context) { tc.meet("a", "b") }
-	wantError(t, b.Publish(t.Context(), "n", tc.nodes["b"].object(t)), exc.Failed, "is held at node a")
+	wantError(t, tc.nodes["b"].publish(t.Context(), "n", tc.nodes["b"].object(t)), exc.Failed, "is held at node a")
 }
 
 // A new member can call a node whose registry has not heard of it yet.

@@ -3,14 +3,15 @@ package names
 import (
 	"context"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/base/errcode"
 	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/internal/base/vatnet"
+	"github.com/vatwork/vatwork/internal/core/capability"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/kernel"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // Retire moves reconnecting references from this node's objects to other hosts: see [Find]. It waits until all calls
@@ -22,7 +23,7 @@ import (
 func (r *Registry) Retire(ctx context.Context) {
 	r.mu.Lock()
 	host := r.host
-	r.host = capnp.Client{}
+	r.host = ref.Ref{}
 	own := map[string]bool{}
 	for name, o := range r.table.own {
 		if o.held && o.Publisher == r.cfg.ID {
@@ -54,18 +55,18 @@ func (r *Registry) stopPhase() stop.Phase {
 // keepForShutdowns is called before a stop releases the published objects. Actors' Shutdown methods are still to run, and may
 // look up a name that only this node has. So it keeps the objects that needn't be released, until the vat closes.
 func (r *Registry) keepForShutdowns() {
-	local, sole, kept := r.adapter(), map[string]bool{}, map[string]capnp.Client{}
+	sole, kept := map[string]bool{}, map[string]ref.Ref{}
 	r.mu.Lock()
 	for name, o := range r.table.own {
 		isSole := !o.isShared() || storeapi.IsLinks(name) // A shared store has a group's name, but only one node at a time.
 		if o.held && o.Publisher == r.cfg.ID && isSole {
-			kept[name] = o.pub.published.AddRef()
+			kept[name] = kernel.Copy(o.pub.published)
 		}
 	}
 	r.mu.Unlock()
 	for name, c := range kept {
-		sole[name] = local.HasStopped(c)
-		if !local.OutlivesName(c) {
+		sole[name] = engine.RefIn(c).HasStopped()
+		if !engine.RefIn(c).OutlivesName() {
 			c.Release()
 			delete(kept, name)
 		}
@@ -74,7 +75,7 @@ func (r *Registry) keepForShutdowns() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.kept = kept
-	context.AfterFunc(local.Closed(), func() {
+	context.AfterFunc(kernel.Of(r.vat).Local.Closed(), func() {
 		r.mu.Lock()
 		r.kept = nil
 		r.mu.Unlock()
@@ -87,9 +88,9 @@ func (r *Registry) keepForShutdowns() {
 // keptOffer returns an object of keepForShutdowns, for a lookup that has found no other host.
 func (r *Registry) keptOffer(q query) (_ offer, ok bool) {
 	r.mu.Lock()
-	c := r.kept[q.name].AddRef()
+	c := kernel.Copy(r.kept[q.name])
 	r.mu.Unlock()
-	if !c.IsValid() || q.client != r.cfg.ID || !r.adapter().OutlivesName(c) {
+	if !c.IsValid() || q.client != r.cfg.ID || !engine.RefIn(c).OutlivesName() {
 		c.Release()
 		return offer{}, false
 	}
@@ -98,9 +99,9 @@ func (r *Registry) keptOffer(q query) (_ offer, ok bool) {
 
 // These calls keep names working while a vat stops.
 func init() {
-	stop.Declare(stop.Background, directoryapi.PeerMethods(nil, nil), "lookup", "describe", "watch", "claim", "tell", "get")
-	stop.Declare(stop.Background, directoryapi.PublicationMethods(nil, nil), "ended")
-	stop.Declare(stop.Background, directoryapi.WatcherMethods(nil, nil), "changed")
+	capability.DeclareClass(stop.Background, directoryapi.PeerMethods(nil, nil), "lookup", "describe", "watch", "claim", "tell", "get")
+	capability.DeclareClass(stop.Background, directoryapi.PublicationMethods(nil, nil), "ended")
+	capability.DeclareClass(stop.Background, directoryapi.WatcherMethods(nil, nil), "changed")
 }
 
 // hostServer tells vats with live references that this node stops, or that their name has moved. It serves the capability that lookup in names.capnp
@@ -109,11 +110,19 @@ type hostServer struct {
 	name       string
 	stopping   <-chan struct{} // closed when the holders of the capability have to leave
 	superseded <-chan struct{} // see lease; may be nil
-	onUnused   func()          // called when no vat has it any more
 }
 
-// UntilBroken implements vatnet.Watched.
-func (h *hostServer) UntilBroken(ctx context.Context, call vatnet.Watched_untilBroken) error {
+var untilBrokenMethod = vatnet.Watched_Methods(nil, nil)[0].Method
+
+// serve returns an object for h. onUnused is called when no vat has it any more. The caller must release the reference.
+func (h *hostServer) serve(onUnused func()) (ref.Ref, engine.Weak) {
+	return newShared([]ref.Method{h.method()}, h, onUnused)
+}
+
+func (h *hostServer) method() ref.Method { return ref.Handle(&untilBrokenMethod, h.untilBroken) }
+
+// untilBroken implements that method of Watched in vatnet.capnp.
+func (h *hostServer) untilBroken(ctx context.Context, call *ref.Incoming) error {
 	call.Go()
 	select {
 	case <-h.stopping:
@@ -124,6 +133,3 @@ func (h *hostServer) UntilBroken(ctx context.Context, call vatnet.Watched_untilB
 		return ctx.Err()
 	}
 }
-
-// Shutdown implements server.Shutdowner.
-func (h *hostServer) Shutdown() { h.onUnused() }

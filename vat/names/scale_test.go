@@ -33,7 +33,7 @@ func fiftyNodes(t *testing.T) {
 	for _, at := range nodes {
 		what := tc.nodes[at].object(t)
 		all.Go(func() {
-			if err := tc.nodes[at].registry.Publish(t.Context(), "of "+at, what); err != nil {
+			if err := tc.nodes[at].publish(t.Context(), "of "+at, what); err != nil {
 				t.Errorf("Publish at %s: %v", at, err)
 			}
 		})
@@ -236,7 +236,7 @@ func TestWithdrawnNamesAreForgotten(t *testing.T) {
 		tc.publish(tc.own("a"), "stays", a.object(t))
 		for i := range 3 * minWithdrawn {
 			name := fmt.Sprint("name", i)
-			if err := a.registry.Publish(t.Context(), name, a.object(t)); err != nil {
+			if err := a.publish(t.Context(), name, a.object(t)); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := a.registry.Withdraw(t.Context(), name, id("a")); err != nil {

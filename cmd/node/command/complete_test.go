@@ -13,11 +13,11 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
 // TestCompletion requests the suggestions that the shell shows for a command line.
@@ -29,7 +29,7 @@ func TestCompletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer node.Close()
-	if err := node.Publish(t.Context(), "all names", node.Directory(), vatwork.WithSchema(namesapi.RegisterSchema)); err != nil {
+	if err := node.Publish(t.Context(), "all names", node.Directory(), vatwork.WithSchema(directoryapi.RegisterSchema)); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"evil$(reboot)1", "evil$(reboot)2", "objects/reboot"} {

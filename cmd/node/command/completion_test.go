@@ -14,10 +14,10 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
-	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
 // bashCompletion is a file of the Debian package bash-completion.
@@ -57,7 +57,7 @@ func TestShells(t *testing.T) {
 	}
 	defer node.Close()
 	for _, name := range []string{"greeter", "two wishes", "two words", "x" + touch + "1", "x" + touch + "2", "y`>$PWNED`", "z'; >$PWNED; '", "z(>$PWNED)"} {
-		if err := node.Publish(t.Context(), name, node.Directory(), vatwork.WithSchema(namesapi.RegisterSchema)); err != nil {
+		if err := node.Publish(t.Context(), name, node.Directory(), vatwork.WithSchema(directoryapi.RegisterSchema)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -9,12 +9,12 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/saved"
-	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // lookupKey returns the object by key that a name such as room/plans stands for. The caller must release it. unpublished says that
@@ -80,7 +80,7 @@ func (q *query) describeKey(ctx context.Context, of string, unpublished error) (
 		return n, err
 	}
 	defer c.Release()
-	host, err := q.HostOf(ctx, c)
+	host, err := vatwork.HostOf(ctx, q, c)
 	if err != nil {
 		return n, plain(err)
 	}
@@ -94,10 +94,5 @@ func (q *query) describeKey(ctx context.Context, of string, unpublished error) (
 	return n, plain(err)
 }
 
-// HostOf returns the vat to which the node sends the calls on c.
-func (q *query) HostOf(ctx context.Context, c capnp.Client) (transport.VatID, error) {
-	object := vat.FromClient[ref.Ref](q.vat, c.AddRef())
-	defer object.Release()
-	id, err := q.node.HostOf(ctx, object)
-	return transport.VatID(id), err
-}
+// Control implements control.Proxied.
+func (q *query) Control() control.Control { return q.node }

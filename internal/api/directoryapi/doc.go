@@ -1,4 +1,4 @@
 // Package directoryapi has the code that vatgen generates for the directory of names.
 package directoryapi
 
-//go:generate go run ../../../cmd/vatgen -o ../../../internal/api/directoryapi ../../../vat/names/namesapi/names.capnp
+//go:generate go run ../../../cmd/vatgen names.capnp

@@ -1,7 +1,7 @@
 @0xc7a1d54e92b3f608;
 # Grants: revocable rights that are stored in their durable objects. A token is a GrantToken, as grants.go encodes it.
 
-using Saved = import "../../../saved/savedapi/saved.capnp";
+using Saved = import "saved.capnp";
 
 struct Grant {
   # An entry on disk: a value in a reserved collection of its object.

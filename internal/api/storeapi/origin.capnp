@@ -18,7 +18,7 @@ interface Links {
   untilEnded @1 (guest :Text, proof :Data) -> ();
   # Returns when that guest has to leave.
 
-  save @2 (kind :Text, key :Text, terms :import "../../../saved/savedapi/saved.capnp".Terms) -> (uri :Text);
+  save @2 (kind :Text, key :Text, terms :import "saved.capnp".Terms) -> (uri :Text);
   # Saves a reference to an object by key.
 
   revoke @3 (digest :Data) -> ();

@@ -1,11 +1,5 @@
 package stop
 
-import (
-	"slices"
-
-	"capnproto.org/go/capnp/v3/server"
-)
-
 // A Class says how a stop treats a call.
 type Class uint8
 
@@ -35,16 +29,8 @@ type method struct {
 // classes is written only during package initialization.
 var classes = map[method]Class{}
 
-// Declare sets the class of the named methods. Call it from init.
-func Declare(class Class, methods []server.Method, names ...string) {
-	for _, name := range names {
-		m := methods[slices.IndexFunc(methods, func(m server.Method) bool { return m.MethodName == name })]
-		DeclareID(class, m.InterfaceID, m.MethodID)
-	}
-}
-
-// DeclareID is like Declare, for a method without generated code.
-func DeclareID(class Class, interfaceID uint64, ordinal uint16) {
+// Declare sets the class of a method. Call it from init.
+func Declare(class Class, interfaceID uint64, ordinal uint16) {
 	classes[method{interfaceID, ordinal}] = class
 }
 

@@ -2,8 +2,6 @@ package stop
 
 import (
 	"context"
-
-	"capnproto.org/go/capnp/v3"
 )
 
 // A Participant hosts objects that can move to other nodes. It has no deadline of its own.
@@ -19,9 +17,8 @@ type Participant interface {
 
 // An Applicant wants to send the calls of a reconnecting reference to this vat.
 type Applicant struct {
-	Peer     string       // the ID of its vat
-	HasToken bool         // It sends only calls with a drain token.
-	Object   capnp.Client // that it is going to call; null if there are several
+	Peer     string // the ID of its vat
+	HasToken bool   // It sends only calls with a drain token.
 }
 
 // A Pass guarantees that the vat serves its holder's calls. When Recalled is closed, the holder makes new calls wait,

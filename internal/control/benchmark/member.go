@@ -8,6 +8,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A Helper plays the introducer or the host for another member. It implements MemberServer.
@@ -74,7 +75,7 @@ type broker struct {
 	actor   Target // spawned on first use
 	targets []Target
 	proxies [stock]Target // a relay for each target, created on first use
-	relays  []*vat.Relay
+	relays  []*kernel.Relay
 	next    uint32
 }
 
@@ -88,9 +89,9 @@ func (b *broker) Proxy(context.Context) (Target, error) {
 	b.next = (b.next + 1) % stock
 	if b.proxies[b.next] == (Target{}) {
 		// With a context, results come back through the relay, as they do through a vine.
-		x, relay := vat.NewRelayWith[Target](b.vat, vat.RelayConfig{Context: context.Background()})
-		relay.Connect(vat.ToClient(b.vat, b.targets[b.next]))
-		b.proxies[b.next], b.relays = x, append(b.relays, relay)
+		x, relay := kernel.Of(b.vat).Relays.New(kernel.RelayConfig{Context: context.Background()})
+		relay.Connect(b.targets[b.next].Ref)
+		b.proxies[b.next], b.relays = kernel.As[Target](b.vat, x), append(b.relays, relay)
 	}
 	return b.proxies[b.next], nil
 }

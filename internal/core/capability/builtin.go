@@ -43,11 +43,10 @@ type WithdrawParams struct {
 // ReadWithdraw decodes the parameters of Withdraw.
 func ReadWithdraw(s capnp.Struct) WithdrawParams { return WithdrawParams{s.Uint32(0), s.Bit(32)} }
 
-// Write encodes p. It has the type of capnp.Send.PlaceArgs.
-func (p WithdrawParams) Write(s capnp.Struct) error {
+// Write encodes p.
+func (p WithdrawParams) Write(s capnp.Struct) {
 	s.SetUint32(0, p.Route)
 	s.SetBit(32, p.OnlyCounts)
-	return nil
 }
 
 var builtins = [...]struct {

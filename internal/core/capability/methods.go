@@ -1,14 +1,52 @@
 package capability
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
+
+	"github.com/vatwork/vatwork/internal/base/stop"
 )
+
+// A Method is a method of an object, with its IDs and names in the schema.
+type Method struct {
+	capnp.Method
+	Handler Handler
+}
+
+// A Handler is the code of a method.
+type Handler interface {
+	// Serve runs the method for call, which is valid until Serve returns.
+	Serve(ctx context.Context, call Incoming) error
+}
+
+// A HandlerFunc is a function that serves as a Handler.
+type HandlerFunc func(context.Context, Incoming) error
+
+// Serve calls f.
+func (f HandlerFunc) Serve(ctx context.Context, call Incoming) error { return f(ctx, call) }
+
+// An Incoming is the call that a method serves. It is always an *engine.Incoming, which packages below the engine can't name.
+type Incoming interface {
+	// Args returns the parameters.
+	Args() capnp.Struct
+	// AllocResults returns the result struct.
+	AllocResults(capnp.ObjectSize) (capnp.Struct, error)
+	// Go lets the next call on the object begin.
+	Go()
+}
+
+// DeclareClass tells graceful stops the class of the named methods. Call it from init.
+func DeclareClass(class stop.Class, methods []Method, names ...string) {
+	for _, name := range names {
+		m := methods[slices.IndexFunc(methods, func(m Method) bool { return m.MethodName == name })]
+		stop.Declare(class, m.InterfaceID, m.MethodID)
+	}
+}
 
 // Limits of a list of methods.
 const (
@@ -16,15 +54,11 @@ const (
 	MaxMethodNameBytes = 256 // bytes in such a method's qualified name; beyond: narrowing fails
 )
 
-// PickMethods returns the methods with the given names, or all if names is nil. generated is a function such as GreeterMethods. The
-// MethodName of each result includes its interface, as in "Greeter.greet".
+// PickMethods returns the methods with the given names, or all if names is nil. The MethodName of each result includes its interface, as
+// in "Greeter.greet".
 //
 // PickMethods reports no errors, because its callers are options. It returns methods without an InterfaceID instead, which CheckMethods refuses.
-func PickMethods[S any](generated func([]server.Method, S) []server.Method, names []string) (picked []capnp.Method) {
-	var all []server.Method
-	if generated != nil {
-		all = generated(nil, *new(S))
-	}
+func PickMethods(all []Method, names []string) (picked []capnp.Method) {
 	for _, m := range all {
 		if names == nil || slices.ContainsFunc(names, func(name string) bool { return isCalled(m, name) }) {
 			short := m.InterfaceName[strings.LastIndexByte(m.InterfaceName, ':')+1:]
@@ -32,7 +66,7 @@ func PickMethods[S any](generated func([]server.Method, S) []server.Method, name
 		}
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(all, func(m server.Method) bool { return isCalled(m, name) }) {
+		if !slices.ContainsFunc(all, func(m Method) bool { return isCalled(m, name) }) {
 			picked = append(picked, capnp.Method{MethodName: name})
 		}
 	}
@@ -43,7 +77,7 @@ func PickMethods[S any](generated func([]server.Method, S) []server.Method, name
 }
 
 // isCalled reports whether m has this name in its schema, or in Go.
-func isCalled(m server.Method, name string) bool {
+func isCalled(m Method, name string) bool {
 	return name != "" && m.MethodName == strings.ToLower(name[:1])+name[1:]
 }
 

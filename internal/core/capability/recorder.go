@@ -20,14 +20,13 @@ func (Delivery) Sync() error { return nil }
 // The context must also be one-way.
 type Recorder interface {
 	Gate
-	// Record returns the result for the caller. It must not retain the call's target or parameters.
+	// Record returns the result for the caller. It must not retain the call's parameters.
 	Record(RecordedCall) error
 }
 
 // A RecordedCall is a call that was not sent.
 type RecordedCall struct {
-	Target   capnp.Client // may be null if there is a Label
-	Label    Label        // describes the target; may be nil
+	Label    Label // describes the target; may be nil
 	Method   capnp.Method
 	Params   []byte   // a message of one segment, without framing
 	Metadata []string // alternating keys and values
@@ -39,8 +38,8 @@ type RecordedCall struct {
 	HasReferences bool
 }
 
-// A Label describes the object that a relay leads to.
+// A Label describes the object that a relay leads to. The relay's owner recognizes it by its type.
 type Label interface {
-	// AttachTo stores the description in the metadata of a new client for the relay. It must not block.
-	AttachTo(capnp.Client)
+	// NeedsProbe reports whether only a call can tell that the relay has a host.
+	NeedsProbe() bool
 }

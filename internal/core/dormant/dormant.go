@@ -8,9 +8,9 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
-	"capnproto.org/go/capnp/v3/server"
+
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // ErrDeactivated is the cause with which a deactivated instance ends.
@@ -28,9 +28,6 @@ type Config struct {
 	// Path replaces the actor's name in the tree, unless it is "". It need not be unique: see [Path].
 	Path string
 
-	// Self returns the reference for vat.Self, which may outlast the actor. It may be nil.
-	Self func() capnp.Client
-
 	// Methods, unless it is nil, is shared by the actors of one vat that have the same methods. Package host stores the first result of
 	// host.Config.Produce there, and doesn't call that again. So those methods must reach their object through Dispatcher.
 	Methods    *atomic.Value
@@ -42,7 +39,7 @@ type Config struct {
 
 // A Dispatcher runs an object's methods, by their index.
 type Dispatcher interface {
-	Dispatch(ctx context.Context, method int, call *server.Call) error
+	Dispatch(ctx context.Context, method int, call capability.Incoming) error
 }
 
 // Path returns the name in the tree of a durable object, given as KIND/KEY. Bytes that are unsafe in a terminal are

@@ -33,6 +33,7 @@ func (p *Page) published() publications {
 			continue
 		}
 		object, actor := kernel.Of(p.vat).Identify(c)
+		c.Release()
 		if object != (kernel.ObjectID{}) {
 			all.objects[object] = append(all.objects[object], r.Name)
 		}

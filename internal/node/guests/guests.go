@@ -8,12 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/base/budget"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/kernel"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A Store is a store of saved references that a node has.
@@ -21,7 +20,7 @@ type Store interface {
 	// Invite returns the invitation that proof stands for, or why peer has none. The peer gets the text of the error.
 	Invite(ctx context.Context, peer transport.VatID, proof string) (Invitation, error)
 	// Published returns the object that is published under the name of the store. The caller must release it.
-	Published() capnp.Client
+	Published() ref.Ref
 }
 
 // An Invitation lets guests stay.

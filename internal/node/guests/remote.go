@@ -3,12 +3,11 @@ package guests
 import (
 	"context"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A Cluster finds the stores of other nodes. A URI names only a few nodes, and its store may have moved to another one
@@ -19,10 +18,10 @@ type Cluster interface {
 }
 
 // Lookup returns the object that another node has published for its store. The caller must release it.
-func Lookup(ctx context.Context, in Cluster, name string) (capnp.Client, error) {
+func Lookup(ctx context.Context, in Cluster, name string) (ref.Ref, error) {
 	d := in.Directory()
 	defer d.Release()
-	c, err := names.Lookup[capnp.Client](ctx, d, name)
+	c, err := names.Lookup[ref.Ref](ctx, d, name)
 	if err != nil {
 		return c, ErrNoStore
 	}
@@ -38,7 +37,7 @@ func inviteRemote(ctx, connected context.Context, in Cluster, name string, peer 
 	if err != nil {
 		return Invitation{}, err
 	}
-	links := vat.FromClient[storeapi.Links](in.Vat(), c)
+	links := storeapi.Links{Ref: c}
 	group, err := links.Invite(ctx, string(peer), []byte(proof))
 	if err != nil {
 		links.Release()

@@ -8,13 +8,12 @@ import (
 	"path/filepath"
 	"strings"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/base/osutil"
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // Saved reaches durable objects and saved references. It is nil in programs without package saved, which registers
@@ -22,8 +21,8 @@ import (
 var Saved interface {
 	CheckURI(uri string) error
 	MaxKeyBytes() int
-	Live(n Node, uri string) capnp.Client
-	At(n Node, kind, key string) capnp.Client
+	Live(n Node, uri string) ref.Ref
+	At(n Node, kind, key string) ref.Ref
 	Grants(n Node) Store // admits the holders of grants, which need no store
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // ErrStopping is the result of checks while the node stops.
@@ -76,13 +77,13 @@ const patience = 5 * time.Second
 
 var errHangs = fmt.Errorf("the object does not answer within %v", patience)
 
+var checkMethod = vatnet.Serving_Methods(nil, nil)[0].Method
+
 // Answers returns nil if the host of an object says that the object takes calls, even if it is busy.
-func Answers(ctx context.Context, object capnp.Client) error {
+func Answers(ctx context.Context, object ref.Ref) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, errHangs)
 	defer cancel()
-	answer, release := vatnet.Serving(object).Check(ctx, nil)
-	defer release()
-	if _, err := answer.Struct(); err != nil && !capnp.IsUnimplemented(err) {
+	if err := ref.Run(ref.Begin(ctx, object, &checkMethod, capnp.ObjectSize{}, 0)); err != nil && !capnp.IsUnimplemented(err) {
 		return err
 	}
 	return nil

@@ -7,10 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // TestPulse checks a function that hangs, and then returns. It runs once at a time.
@@ -47,7 +46,7 @@ func TestAnswersOfPromise(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer v.Close()
-		c, _ := vat.NewPromise[capnp.Client](v)
+		c, _ := vat.NewPromise[ref.Ref](v)
 		defer c.Release()
 		if err := Answers(t.Context(), c); !errors.Is(err, errHangs) {
 			t.Errorf("Answers() = %v, want %v", err, errHangs)

@@ -13,9 +13,9 @@ import (
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/examples/stream/files"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
-	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
 // load returns the schemas that generated code registers.
@@ -91,7 +91,7 @@ func TestLikeCPP(t *testing.T) {
 
 // TestErrors passes wrong parameters. The error names the parameter and says what is right.
 func TestErrors(t *testing.T) {
-	s := load(t, greeting.RegisterSchema, namesapi.RegisterSchema)
+	s := load(t, greeting.RegisterSchema, directoryapi.RegisterSchema)
 	for _, tt := range []struct {
 		name         string
 		of           uint64
@@ -102,9 +102,9 @@ func TestErrors(t *testing.T) {
 		{"no JSON", greeting.Greeter_TypeID, "greet", "world", "not world"},
 		{"field", greeting.Greeter_TypeID, "greet", `{"Name": "world"}`, `no field "Name" (did you mean name?): there is name`},
 		{"type", greeting.Greeter_TypeID, "greet", `{"name": 7}`, "name: want a text, not 7"},
-		{"enumerant", namesapi.Directory_TypeID, "publish", `{"role": "solo"}`, `role: want one of sole, active, standby, not "solo"`},
-		{"capability", namesapi.Directory_TypeID, "publish", `{"cap": "x"}`, `cap: want a capability, as in {"cap": "name"}, not "x"`},
-		{"flag", namesapi.Directory_TypeID, "lookup", `{"live": 1}`, "live: want true or false, not 1"},
+		{"enumerant", directoryapi.DirectoryMethods(nil, nil)[0].InterfaceID, "publish", `{"role": "solo"}`, `role: want one of sole, active, standby, not "solo"`},
+		{"capability", directoryapi.DirectoryMethods(nil, nil)[0].InterfaceID, "publish", `{"cap": "x"}`, `cap: want a capability, as in {"cap": "name"}, not "x"`},
+		{"flag", directoryapi.DirectoryMethods(nil, nil)[0].InterfaceID, "lookup", `{"live": 1}`, "live: want true or false, not 1"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if err := place(s, tt.of, tt.method, tt.json); err == nil || !strings.Contains(err.Error(), tt.says) {

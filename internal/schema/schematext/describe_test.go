@@ -11,15 +11,15 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 
 	"github.com/vatwork/vatwork/compiler"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/base/schema/types"
-	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
 // TestFile compiles the output of File.
 func TestFile(t *testing.T) {
 	registry := &schemas.Registry{}
-	namesapi.RegisterSchema(registry)
-	text, err := File(&types.Nodes{Fetch: registry.Find}, []types.Branded{{ID: namesapi.Directory_TypeID}})
+	directoryapi.RegisterSchema(registry)
+	text, err := File(&types.Nodes{Fetch: registry.Find}, []types.Branded{{ID: directoryapi.DirectoryMethods(nil, nil)[0].InterfaceID}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"testing"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
 	"github.com/vatwork/vatwork/internal/core/dormant"
 	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A quickActor has ended its activation by the time that Discard returns.
@@ -31,7 +31,7 @@ func (endedInstance) Expire() {}
 func TestWhileClosedCancelsMethods(t *testing.T) {
 	o := &Object{Lease: lease.New(nil, nil), Updating: lock.New()}
 	defer o.Lease.Lose()
-	o.Forward(capnp.Client{})
+	o.Forward(ref.Ref{})
 	a := &Activation{Object: o, instance: endedInstance{}}
 	a.broken, a.cancel = context.WithCancelCause(t.Context())
 	o.latest.Store(a)

@@ -6,10 +6,9 @@ import (
 	"crypto/sha256"
 	"errors"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/follow"
 	"github.com/vatwork/vatwork/internal/node/guests"
 	"github.com/vatwork/vatwork/saved/internal/exception"
@@ -19,7 +18,7 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-func init() { stop.Declare(stop.Background, storeapi.GrantsMethods(nil, nil), "open") }
+func init() { capability.DeclareClass(stop.Background, storeapi.GrantsMethods(nil, nil), "open") }
 
 // A front takes the place of a store for programs outside the cluster that have the link of a grant. Only members follow shards, so
 // its node does that for them. It has no state: the object's node decides everything but who knows the secret.
@@ -54,11 +53,7 @@ func (f front) Invite(ctx context.Context, peer transport.VatID, proof string) (
 }
 
 // Published implements guests.Store.
-func (f front) Published() capnp.Client {
-	grants := storeapi.NewGrants(f)
-	defer grants.Release()
-	return vat.ToClient(f.node.Vat(), grants)
-}
+func (f front) Published() ref.Ref { return storeapi.NewGrants(f).Ref }
 
 // Open implements storeapi.GrantsServer.
 func (f front) Open(ctx context.Context, encoded, key, signature []byte, isLive bool) (ref.Ref, error) {
@@ -71,7 +66,7 @@ func (f front) Open(ctx context.Context, encoded, key, signature []byte, isLive 
 		return ref.Ref{}, exception.Failed("saved: the vat %s has not proved that it has the link: it must present the link to a node directly", holder)
 	}
 	vat.Go(ctx)
-	var c capnp.Client
+	var c ref.Ref
 	if isLive {
 		c, err = f.follow(ctx, token, holder)
 	} else if err = f.checkKind(ctx, token); err == nil {
@@ -80,18 +75,18 @@ func (f front) Open(ctx context.Context, encoded, key, signature []byte, isLive 
 	if err != nil {
 		return ref.Ref{}, err
 	}
-	return ForResults(ctx, f.node.Vat(), c), nil
+	return vat.Give(ctx, c), nil
 }
 
 // follow returns a live reference to the object of a grant, once the object's node has accepted it. The caller must release it.
-func (f front) follow(ctx context.Context, token storeapi.GrantToken, holder transport.VatID) (capnp.Client, error) {
+func (f front) follow(ctx context.Context, token storeapi.GrantToken, holder transport.VatID) (ref.Ref, error) {
 	if err := f.checkKind(ctx, token); err != nil {
-		return capnp.Client{}, err
+		return ref.Ref{}, err
 	}
 	c := routerOf(f.node).Grant(token, holder)
 	if err := follow.Probe(ctx, c); err != nil {
 		c.Release()
-		return capnp.Client{}, err
+		return ref.Ref{}, err
 	}
 	return c, nil
 }

@@ -5,8 +5,6 @@ import (
 	"crypto/ed25519"
 	"crypto/sha256"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/follow"
@@ -14,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // The link of a grant has a storeapi.GrantTarget where other URIs have their store's key:
@@ -55,46 +54,44 @@ func parseGrant(uri string) (grantLink, error) {
 func grantProof(holder string) []byte { return []byte("vatwork/1 grant:" + holder) }
 
 // present opens the grant at a node's storeapi.Grants, which it borrows. The caller must release the result.
-func (l grantLink) present(ctx context.Context, v *vat.Vat, front capnp.Client, isLive bool) (capnp.Client, error) {
-	grants := vat.FromClient[storeapi.Grants](v, front.AddRef())
-	defer grants.Release()
-	object := grants.Open(ctx, l.token.Bytes(), l.key.Public().(ed25519.PublicKey), ed25519.Sign(l.key, grantProof(string(v.ID()))), isLive)
+func (l grantLink) present(ctx context.Context, v *vat.Vat, front ref.Ref, isLive bool) (ref.Ref, error) {
+	object := storeapi.Grants{Ref: front}.Open(ctx, l.token.Bytes(), l.key.Public().(ed25519.PublicKey), ed25519.Sign(l.key, grantProof(string(v.ID()))), isLive)
 	defer object.Release()
 	if err := object.Resolve(ctx); err != nil {
-		return capnp.Client{}, err
+		return ref.Ref{}, err
 	}
-	return vat.ToClient(v, object), nil
+	return kernel.Keep(v, object), nil
 }
 
 func routerOf(at vatwork.Finder) *route.Router { return route.Of(at.Vat(), at.Directory) }
 
 // liveGrant is Live for a grant. A member follows the object itself. Any other program asks one of its nodes to.
-func liveGrant(at vatwork.Finder, uri string) capnp.Client {
+func liveGrant(at vatwork.Finder, uri string) ref.Ref {
 	l, err := parseGrant(uri)
 	switch {
 	case err != nil:
-		return capnp.ErrorClient(err)
+		return ref.Broken(err)
 	case kernel.Of(at.Vat()).IsMember:
 		return routerOf(at).Grant(l.token, "")
 	}
-	return names.FindBehind[capnp.Client](at.Vat(), directoryFor(at, uri), storeapi.GrantsName, func(ctx context.Context, front capnp.Client) (capnp.Client, error) {
+	return names.FindBehind[ref.Ref](at.Vat(), directoryFor(at, uri), storeapi.GrantsName, func(ctx context.Context, front ref.Ref) (ref.Ref, error) {
 		follow.MarkDurable(ctx)
 		return l.present(ctx, at.Vat(), front, true)
 	})
 }
 
 // RestoreGrant is Restore for a grant.
-func RestoreGrant(ctx context.Context, at vatwork.Finder, uri string) (capnp.Client, error) {
+func RestoreGrant(ctx context.Context, at vatwork.Finder, uri string) (ref.Ref, error) {
 	l, err := parseGrant(uri)
 	switch {
 	case err != nil:
-		return capnp.Client{}, err
+		return ref.Ref{}, err
 	case kernel.Of(at.Vat()).IsMember:
 		return routerOf(at).RestoreGrant(ctx, l.token, "")
 	}
 	front, err := findStore(ctx, at.Directory, storeapi.GrantsName)
 	if err != nil {
-		return capnp.Client{}, err
+		return ref.Ref{}, err
 	}
 	defer front.Release()
 	return l.present(ctx, at.Vat(), front, false)

@@ -8,16 +8,16 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/base/errcode"
 	"github.com/vatwork/vatwork/internal/follow"
 	"github.com/vatwork/vatwork/internal/node/guests"
+	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A guest is a program that gets into a node by a URI alone. Its ticket has the digest, and not the secret: a node that the URI names may
@@ -34,27 +34,27 @@ func ticketOf(uri string) ([]byte, error) {
 }
 
 // Dial connects to the nodes that a URI names, as a guest, and returns a live reference. The caller must release it, and close the client.
-func Dial(ctx context.Context, uri string, cfg vatwork.ClientConfig) (capnp.Client, *vatwork.Client, error) {
+func Dial(ctx context.Context, uri string, cfg vatwork.ClientConfig) (ref.Ref, *vatwork.Client, error) {
 	ticket, err := ticketOf(uri)
 	if err != nil {
-		return capnp.Client{}, nil, err
+		return ref.Ref{}, nil, err
 	}
 	if len(cfg.Nodes) == 0 {
 		cfg.Nodes = DialNodes(uri)
 	}
 	if len(cfg.Nodes) == 0 {
-		return capnp.Client{}, nil, storeapi.Refuse(storeapi.InvalidArgument, "saved: the URI names no node to connect to: it was cut off after its secret, or its host gave none in Options.Nodes")
+		return ref.Ref{}, nil, storeapi.Refuse(storeapi.InvalidArgument, "saved: the URI names no node to connect to: it was cut off after its secret, or its host gave none in Options.Nodes")
 	}
 	cfg.Ticket = ticket
 	client, err := vatwork.Dial(ctx, cfg)
 	if err != nil {
-		return capnp.Client{}, nil, explainDial(err)
+		return ref.Ref{}, nil, explainDial(err)
 	}
 	kernel.Attached[admission](client.Vat()).CompareAndSwap(nil, &admission{ticket: ticket})
 	object := Live(client, uri)
 	if err := names.Ready(ctx, object); err != nil {
 		object.Release()
-		return capnp.Client{}, nil, errors.Join(fmt.Errorf("saved: %w", err), client.Close())
+		return ref.Ref{}, nil, errors.Join(fmt.Errorf("saved: %w", err), client.Close())
 	}
 	return object, client, nil
 }
@@ -82,7 +82,7 @@ func directoryFor(at vatwork.Finder, uri string) func() names.Directory {
 		if err == nil {
 			return d
 		}
-		return names.Directory(capnp.ErrorClient(&follow.Final{Err: a.errorFor(uri, err)}))
+		return kernel.As[names.Directory](at.Vat(), ref.Broken(&follow.Final{Err: a.errorFor(uri, err)}))
 	}
 }
 
@@ -117,10 +117,7 @@ func (a *admission) directory(client vatwork.Finder) (names.Directory, error) {
 	d := client.Directory()
 	ctx, cancel := context.WithTimeout(client.Vat().Context(), Patience)
 	defer cancel()
-	answer, release := d.Identify(ctx, nil)
-	defer release()
-	_, err := answer.Struct()
-	if gone := goneIn(err); gone != nil {
+	if gone := goneIn(membership.Identify(ctx, d)); gone != nil {
 		d.Release()
 		a.gone.Store(&gone)
 		return names.Directory{}, gone

@@ -9,12 +9,12 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/vat/ref/std/persistent"
 )
 
-// The object of each reference has two more interfaces, which the store answers: Persistent of Cap'n Proto, and storeapi.Origin. The holder's
-// client may belong to any vat, or to go-capnp alone, so Save and RevokeSaved make their calls without generated code.
+// The object of each reference has two more interfaces, which the store answers: Persistent of Cap'n Proto, and storeapi.Origin.
 
 // The interface Persistent, whose references are URIs here.
 type (
@@ -35,25 +35,15 @@ var (
 )
 
 // Save returns another URI for an object, for the holder of a reference to it.
-func Save(ctx context.Context, c capnp.Client, t storeapi.Terms) (uri string, err error) {
+func Save(ctx context.Context, c ref.Ref, t storeapi.Terms) (uri string, err error) {
 	if err := CheckTerms(t); err != nil {
 		return "", err
 	}
-	params := &saveParams{SealFor: Sealed(t)}
-	answer, release := c.SendCall(ctx, capnp.Send{
-		Method: persistentMethod, ArgsSize: params.CapnpSize(), PlaceArgs: func(to capnp.Struct) error { return vat.WriteStruct(nil, params, to) },
-	})
-	defer release()
-	results, err := answer.Struct()
-	switch {
-	case capnp.IsUnimplemented(err):
+	r, err := persistent.Persistent[string, storeapi.Terms]{Ref: c}.Save(ctx, saveParams{SealFor: Sealed(t)})
+	if capnp.IsUnimplemented(err) {
 		return "", fmt.Errorf("saved: Save needs a reference from Restore or Live: use Grant in the object's own method. With a store from Open, "+
 			"use SaveLink for a durable object, and PlainKind.Save for a new object: %w", err)
-	case err != nil:
-		return "", err
 	}
-	var r saveResults
-	err = vat.ReadStruct(nil, results, &r)
 	return r.SturdyRef, err
 }
 
@@ -61,42 +51,40 @@ func Save(ctx context.Context, c capnp.Client, t storeapi.Terms) (uri string, er
 type SaveFunc func(context.Context, storeapi.Terms) (uri string, err error)
 
 // relayConfig returns the settings for a relay that keeps to a reference's terms. origin answers the method revoke.
-func relayConfig(v *vat.Vat, t storeapi.Terms, save SaveFunc, revoke capnp.Method, origin func() ref.Ref) vat.RelayConfig {
-	saver := func() capnp.Client {
-		return vat.ToClient(v, persistent.PersistentFunc(func(ctx context.Context, p saveParams) (r saveResults, err error) {
+func relayConfig(t storeapi.Terms, save SaveFunc, revoke capnp.Method, origin func() ref.Ref) kernel.RelayConfig {
+	saver := func() ref.Ref {
+		return persistent.PersistentFunc(func(ctx context.Context, p saveParams) (r saveResults, err error) {
 			vat.Go(ctx)
 			r.SturdyRef, err = save(ctx, Unsealed(p.SealFor))
 			return r, err
-		}))
+		}).Ref
 	}
-	return vat.RelayConfig{Only: methodsOf(t), Answer: map[uint64]func() capnp.Client{
+	return kernel.RelayConfig{Only: methodsOf(t), Answer: map[uint64]func() ref.Ref{
 		persistentMethod.InterfaceID: saver,
-		revoke.InterfaceID:           func() capnp.Client { return vat.ToClient(v, origin()) },
+		revoke.InterfaceID:           origin,
 	}}
 }
 
 // StoreRelayConfig is relayConfig for a reference in a store.
-func StoreRelayConfig(v *vat.Vat, t storeapi.Terms, save SaveFunc, origin func() ref.Ref) vat.RelayConfig {
-	return relayConfig(v, t, save, originMethod, origin)
+func StoreRelayConfig(t storeapi.Terms, save SaveFunc, origin func() ref.Ref) kernel.RelayConfig {
+	return relayConfig(t, save, originMethod, origin)
 }
 
 // GrantRelayConfig is relayConfig for a grant.
-func GrantRelayConfig(v *vat.Vat, t storeapi.Terms, save SaveFunc, revoke func(ctx context.Context, token []byte) error) vat.RelayConfig {
-	return relayConfig(v, t, save, grantOriginMethod, func() ref.Ref { return storeapi.GrantOriginFunc(revoke).Ref })
+func GrantRelayConfig(t storeapi.Terms, save SaveFunc, revoke func(ctx context.Context, token []byte) error) kernel.RelayConfig {
+	return relayConfig(t, save, grantOriginMethod, func() ref.Ref { return storeapi.GrantOriginFunc(revoke).Ref })
 }
 
 // RevokeSaved revokes a URI that Save has made from c, directly or by way of other holders.
-func RevokeSaved(ctx context.Context, c capnp.Client, uri string) error {
+func RevokeSaved(ctx context.Context, c ref.Ref, uri string) error {
 	method, id, err := revocationOf(uri)
 	if err != nil {
 		return err
 	}
-	answer, release := c.SendCall(ctx, capnp.Send{
-		Method: method, ArgsSize: capnp.ObjectSize{PointerCount: 1},
-		PlaceArgs: func(to capnp.Struct) error { return to.SetData(0, id) },
-	})
-	defer release()
-	if _, err = answer.Struct(); capnp.IsUnimplemented(err) {
+	call := ref.Begin(ctx, c, &method, capnp.ObjectSize{PointerCount: 1}, len(id))
+	call.Params().SetData(0, id)
+	defer call.End()
+	if err = call.Wait().Err(); capnp.IsUnimplemented(err) {
 		return exception.Failed("saved: not revoked: the object is not that of a saved reference")
 	}
 	return err

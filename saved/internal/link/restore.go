@@ -8,43 +8,42 @@ import (
 	"fmt"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/base/errcode"
 	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/follow"
 	"github.com/vatwork/vatwork/saved/internal/exception"
-	"github.com/vatwork/vatwork/saved/savedapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // Restore finds the store of a URI in a directory of names, and returns the object. The caller must release it.
-func Restore(ctx context.Context, at vatwork.Finder, uri string) (capnp.Client, error) {
+func Restore(ctx context.Context, at vatwork.Finder, uri string) (ref.Ref, error) {
 	key, s, err := Parse(uri)
 	if err != nil {
-		return capnp.Client{}, err
+		return ref.Ref{}, err
 	}
 	store, err := findStore(ctx, at.Directory, Published(key))
 	if err != nil {
-		return capnp.Client{}, err
+		return ref.Ref{}, err
 	}
 	defer store.Release()
 	return restoreFrom(ctx, at, key, s, store)
 }
 
 // findStore looks up the name of a store or front. The caller must release the result.
-func findStore(ctx context.Context, directory func() names.Directory, name string) (store capnp.Client, err error) {
+func findStore(ctx context.Context, directory func() names.Directory, name string) (store ref.Ref, err error) {
 	var closer names.Record // of a node that has closed the store
 	_ = Retry(ctx, func(ctx context.Context) error {
 		d := directory()
 		defer d.Release()
-		store, err = names.Lookup[capnp.Client](ctx, d, name)
+		store, err = names.Lookup[ref.Ref](ctx, d, name)
 		if err == nil || goneIn(err) != nil { // No node will admit this guest again.
 			return nil
 		}
@@ -60,9 +59,9 @@ func findStore(ctx context.Context, directory func() names.Directory, name strin
 	case err == nil:
 		return store, nil
 	case closer.State != names.Absent:
-		return capnp.Client{}, ErrClosed
+		return ref.Ref{}, ErrClosed
 	}
-	return capnp.Client{}, fmt.Errorf("saved: no node that can be reached has the store of the reference: %w", errcode.Unavailable(err))
+	return ref.Ref{}, fmt.Errorf("saved: no node that can be reached has the store of the reference: %w", errcode.Unavailable(err))
 }
 
 // Patience is how long a caller looks for a store, and then waits for its calls to go directly to the host, and no longer through the node that it has
@@ -70,52 +69,47 @@ func findStore(ctx context.Context, directory func() names.Directory, name strin
 const Patience = 5 * time.Second
 
 // These calls keep such references working while a vat stops.
-func init() { stop.Declare(stop.Background, storeapi.StoreMethods(nil, nil), "prove", "restore") }
+func init() {
+	capability.DeclareClass(stop.Background, storeapi.StoreMethods(nil, nil), "prove", "restore")
+}
 
 // Live returns a reference that restores a URI again whenever its store has another host. The caller must release it.
-func Live(at vatwork.Finder, uri string) capnp.Client {
+func Live(at vatwork.Finder, uri string) ref.Ref {
 	if storeapi.IsGrantLink(uri) {
 		return liveGrant(at, uri)
 	}
 	key, s, err := Parse(uri)
 	if err != nil {
-		return capnp.ErrorClient(err)
+		return ref.Broken(err)
 	}
-	return names.FindBehind[capnp.Client](at.Vat(), directoryFor(at, uri), Published(key), func(ctx context.Context, store capnp.Client) (capnp.Client, error) {
+	return names.FindBehind[ref.Ref](at.Vat(), directoryFor(at, uri), Published(key), func(ctx context.Context, store ref.Ref) (ref.Ref, error) {
 		follow.MarkDurable(ctx)
 		return restoreFrom(ctx, at, key, s, store)
 	})
 }
 
 // restoreFrom restores a reference from its store.
-func restoreFrom(ctx context.Context, at vatwork.Finder, key ed25519.PublicKey, s Secret, store capnp.Client) (capnp.Client, error) {
-	if err := verify(ctx, at, key, savedapi.Store(store)); err != nil {
-		return capnp.Client{}, err
+func restoreFrom(ctx context.Context, at vatwork.Finder, key ed25519.PublicKey, s Secret, store ref.Ref) (ref.Ref, error) {
+	if err := verify(ctx, at, key, storeapi.Store{Ref: store}); err != nil {
+		return ref.Ref{}, err
 	}
-	answer, release := savedapi.Store(store).Restore(ctx, func(p savedapi.Store_restore_Params) error { return p.SetSecret(s[:]) })
-	defer release()
-	results, err := answer.Struct()
-	if err != nil {
-		return capnp.Client{}, err
+	object := storeapi.Store{Ref: store}.Restore(ctx, s[:])
+	defer object.Release()
+	if err := object.Resolve(ctx); err != nil {
+		return ref.Ref{}, err
 	}
-	return results.Object().AddRef(), nil
+	return kernel.Keep(at.Vat(), object), nil
 }
 
 // verify checks that the key of a store vouches for the vat that hosts it. The name proves nothing: any member can publish a free name.
-func verify(ctx context.Context, at vatwork.Finder, key ed25519.PublicKey, store savedapi.Store) error {
-	answer, release := store.Prove(ctx, nil)
-	defer release()
-	results, err := answer.Struct()
-	if err != nil {
-		return err
-	}
-	signature, err := results.Signature()
+func verify(ctx context.Context, at vatwork.Finder, key ed25519.PublicKey, store storeapi.Store) error {
+	signature, err := store.Prove(ctx)
 	if err != nil {
 		return err
 	}
 	var hostErr error // ends the retries
 	err = Retry(ctx, func(ctx context.Context) error {
-		host, err := vatwork.HostOf(ctx, at, capnp.Client(store))
+		host, err := vatwork.HostOf(ctx, at, store)
 		if err == nil && !ed25519.Verify(key, Proof(string(host)), signature) { // The handoff may not have happened yet.
 			return exception.Disconnected("saved: the store is reached by way of the vat %s, for which its key does not vouch", host)
 		}
@@ -147,12 +141,4 @@ func Caller(ctx context.Context) transport.VatID {
 		return "behind " + caller.ID
 	}
 	return caller.ID
-}
-
-// ForResults returns c as a result of the method with ctx, and releases it after the method. Otherwise the object would stay in
-// memory until the next garbage collection.
-func ForResults(ctx context.Context, v *vat.Vat, c capnp.Client) ref.Ref {
-	object := vat.FromClient[ref.Ref](v, c)
-	context.AfterFunc(ctx, object.Release)
-	return object
 }

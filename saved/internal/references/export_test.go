@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/link"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // The tests use a store as programs do, by package saved. Here is what they look at inside.
@@ -47,7 +48,8 @@ func (s *Store) Hosted() []*object {
 func (s *Store) Forget(o *object) { s.inUse.forget(o) }
 
 func (s *Store) Restore(ctx context.Context, d Digest, caller transport.VatID) (capnp.Client, error) {
-	return s.restore(ctx, d, caller)
+	x, err := s.restore(ctx, d, caller)
+	return kernel.As[capnp.Client](s.Node.Vat(), x), err
 }
 
 // Find returns the reference with a URI.

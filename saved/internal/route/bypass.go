@@ -3,8 +3,6 @@ package route
 import (
 	"context"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -56,7 +54,7 @@ func (s *slot) withToken(ctx context.Context, onlyCallbacks bool) (context.Conte
 }
 
 // setBypass sends the calls with a drain token to a session, which may be null. It returns the objects that they went to before.
-func (s *slot) setBypass(session storeapi.Slot, isClosing bool) (objects []capnp.Client) {
+func (s *slot) setBypass(session storeapi.Slot, isClosing bool) (objects []ref.Ref) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bypass, s.isClosing = session, isClosing
@@ -66,7 +64,7 @@ func (s *slot) setBypass(session storeapi.Slot, isClosing bool) (objects []capnp
 		case session.IsValid():
 			s.connectBypass(x)
 		default:
-			objects = append(objects, x.relay.Drain().Bypass(capnp.Client{}, false))
+			objects = append(objects, x.relay.Drain().Bypass(ref.Ref{}, false))
 		}
 	}
 	return objects
@@ -81,5 +79,5 @@ func (s *slot) connectBypass(x *reference) {
 		object = s.bypass.Open(s.ctx, x.key)
 	}
 	defer object.Release()
-	x.relay.Drain().Bypass(vat.ToClient(s.vat, object), s.isClosing).Release()
+	x.relay.Drain().Bypass(object, s.isClosing).Release()
 }

@@ -3,7 +3,6 @@ package route
 import (
 	"math/rand/v2"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
@@ -28,47 +27,43 @@ type reference struct {
 	relay *kernel.Relay
 
 	// The slot's mutex guards these.
-	client capnp.Client // cached by clientAt while isKept is true
-	isKept bool         // The slot retains the relay for the next call of At: see sweep.
-	isUsed bool         // since the last sweep
+	withClient ref.Ref // cached by withClientAt while isKept is true
+	isKept     bool    // The slot retains the relay for the next call of At: see sweep.
+	isUsed     bool    // since the last sweep
 
 	// isLazy is true for a reference that was made for a message, and hasn't been called. It needs no connection.
 	isLazy bool
 }
 
-// AttachTo implements capability.Label.
-func (x *reference) AttachTo(c capnp.Client) {
-	if x.isGrant {
-		markProbed(c)
-	} else {
-		x.address().attachTo(c)
-	}
-}
+// NeedsProbe implements capability.Label: names.Ready waits until a grant is open.
+func (x *reference) NeedsProbe() bool { return x.isGrant }
 
 func (x *reference) address() Address { return Address{x.slot.name, x.key} }
 
-// refAt returns a reference to the object with a key, or null if the vat has closed.
-func (s *slot) refAt(key string) ref.Ref {
+// refAt returns a reference to a target. g is nil unless that is a grant.
+func (s *slot) refAt(t target, g *grant) ref.Ref {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ctx.Err() != nil {
-		return ref.Ref{}
+		return ref.Broken(vat.ErrClosed)
 	}
-	return s.keepLocked(target{key: key}, nil).relay.Ref()
+	return s.keepLocked(t, g).relay.Ref()
 }
 
-// clientAt returns a client for a target. g is nil unless that is a grant.
-func (s *slot) clientAt(t target, g *grant) capnp.Client {
+// withClientAt is like refAt, for capnpc-go's code. That gets one client for each key, so a stream continues on the next result of At.
+func (s *slot) withClientAt(key string) ref.Ref {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ctx.Err() != nil {
-		return capnp.ErrorClient(vat.ErrClosed)
+		return ref.Broken(vat.ErrClosed)
 	}
-	x := s.keepLocked(t, g)
-	if !x.client.IsValid() {
-		x.client = x.relay.Client()
+	x := s.keepLocked(target{key: key}, nil)
+	if !x.withClient.IsValid() {
+		r := x.relay.Ref()
+		defer r.Release()
+		x.withClient = kernel.WithClient(s.vat, r)
 	}
-	return x.client.AddRef()
+	return kernel.Copy(x.withClient)
 }
 
 // keepLocked finds or creates the reference to a target, and retains its relay.
@@ -95,7 +90,7 @@ func (s *slot) replaceLocked(old *reference, g *grant) *reference {
 	if !old.relay.IsUnused() {
 		next := x.relay.Ref()
 		defer next.Release()
-		old.relay.ConnectTo(next)
+		old.relay.Connect(next)
 		old.relay.Discard()
 	}
 	return x
@@ -185,6 +180,6 @@ func (s *slot) disconnect(x *reference) {
 	x.grant.unfollow()
 	x.relay.Discard()
 	if s.bypass.IsValid() {
-		x.relay.Drain().Bypass(capnp.Client{}, false).Release()
+		x.relay.Drain().Bypass(ref.Ref{}, false).Release()
 	}
 }

@@ -3,9 +3,8 @@ package route
 import (
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // idle is how long a slot keeps a reference that At has returned. This way, programs that call At for each call reuse the reference.
@@ -42,8 +41,8 @@ func (x *reference) unkeep() {
 	if x.isKept {
 		x.relay.Release()
 	}
-	x.client.Release()
-	x.client, x.isKept = capnp.Client{}, false
+	x.withClient.Release()
+	x.withClient, x.isKept = ref.Ref{}, false
 }
 
 // forgetIfUnused removes a reference that nobody holds, and reports whether it has. The caller holds mu.

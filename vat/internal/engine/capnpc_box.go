@@ -4,6 +4,9 @@ import (
 	"reflect"
 
 	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/graph"
 )
 
 // A Box holds a Ref. ref.Ref embeds a Box, and so do all reference types of vatgen's code. Its methods are not exported, so programs
@@ -44,9 +47,22 @@ func RefsIn[T any](all []T) []*Ref {
 	return refs
 }
 
-// As converts r to a C, and takes ownership of r. If e is nil, a client belongs to the vat of r.
+// Wrap returns r as a C, which must embed a Box. Unlike As, it leaves the release to the caller.
+func Wrap[C any, P interface {
+	*C
+	setter
+}](r *Ref) (x C) {
+	P(&x).set(r)
+	return x
+}
+
+// As converts r to a C for the program, and takes ownership of r. If e is nil, a client belongs to the vat of r.
 func As[C any](e *Engine, r *Ref) (x C) {
 	if box, ok := any(&x).(setter); ok {
+		if r != nil && r.err != nil && e != nil { // Hooks, metrics and timelines see only calls that have a vat.
+			r = NewOwnedRef(e, &graph.Broken{Err: fault.ExceptionOf(r.err)})
+		}
+		r.entrust()
 		box.set(r)
 		return x
 	}
@@ -56,9 +72,8 @@ func As[C any](e *Engine, r *Ref) (x C) {
 
 // ClientAs converts c to a C, and takes ownership of c.
 func ClientAs[C any](e *Engine, c capnp.Client) (x C) {
-	if box, ok := any(&x).(setter); ok {
-		box.set(FromClient(e, c))
-		return x
+	if _, ok := any(&x).(setter); ok {
+		return As[C](e, FromClient(e, c))
 	}
 	return convertClient[C](c)
 }
@@ -78,6 +93,14 @@ func ToClient[C any](e *Engine, x C) capnp.Client {
 		return box.get().Client(e)
 	}
 	return convertClient[capnp.Client](x).AddRef()
+}
+
+// Keep is Ref.Keep for a reference of either kind.
+func Keep[C any](e *Engine, x C) *Ref {
+	if box, ok := any(x).(Boxed); ok {
+		return box.get().Keep(e)
+	}
+	return FromClient(e, ToClient(e, x))
 }
 
 // IntoClient is like ToClient, but takes ownership of x if x is a client.

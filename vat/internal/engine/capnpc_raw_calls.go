@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 
 	"capnproto.org/go/capnp/v3"
@@ -12,7 +11,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
-	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // This file has what only package gocapnp needs.
@@ -98,8 +96,14 @@ func (c RawCall) Abandon() {
 	}
 }
 
+// A foreignTurn is the turn of a server of go-capnp that a method has.
+type foreignTurn struct{ call *server.Call }
+
+func (t foreignTurn) isTaken() bool { return t.call != nil }
+func (t foreignTurn) leave()        { t.call.Go() }
+
 // ServedBy tells that the method has a turn of a server of go-capnp, where its calls also wait. When the turn ends, GoOn has to be called.
-func (m *Incoming) ServedBy(c *server.Call) { m.served = c }
+func (m *Incoming) ServedBy(c *server.Call) { m.served.call = c }
 
 // UseClients makes the results take their references from their message's capability table, and not from their Table.
 func (m *Incoming) UseClients() { m.results.hasClients = true }
@@ -107,54 +111,4 @@ func (m *Incoming) UseClients() { m.results.hasClients = true }
 // HasResults reports whether s belongs to the results of m.
 func (m *Incoming) HasResults(s capnp.Struct) bool {
 	return m.content != nil && m.content.Message() == s.Message()
-}
-
-// RunAlone runs a method that a server of go-capnp has called without a vat. ctx may belong to another method, which has made the call.
-// Only then can the parameters and results have references.
-func RunAlone(ctx context.Context, c *server.Call, run func(context.Context, *Incoming) error) (err error) {
-	e, _ := Serving(ctx)
-	if err := wire.CheckForeign(c.Args(), e.DepthLimit()); err != nil {
-		return err
-	}
-	in := &Incoming{served: c}
-	if in.params.Refs, err = RefsOf(e, c.Args()); err != nil {
-		return err
-	}
-	defer in.params.ReleaseOthers()
-	defer in.releaseGifts()
-	defer in.End()
-	if err := run(aloneContext{ctx, in}, in); err != nil || in.results.Err != nil || in.content == nil {
-		return cmp.Or(err, in.results.Err)
-	}
-	defer in.content.Release()
-	root, err := in.content.Message().Root()
-	if err != nil {
-		return err
-	}
-	to, err := c.AllocResults(root.Struct().Size())
-	if err != nil {
-		return err
-	}
-	for i, r := range in.results.Refs {
-		if r.err == nil && r.isReleased() {
-			in.results.Refs[i] = Broken(errReleasedResult)
-		}
-	}
-	if err := AddClients(in.content.Message(), e, in.results.Refs); err != nil {
-		return err
-	}
-	return wire.Copy(to, root.Struct())
-}
-
-// aloneContext is the context of such a method.
-type aloneContext struct {
-	context.Context
-	in *Incoming
-}
-
-func (c aloneContext) Value(key any) any {
-	if key == (incomingKey{}) {
-		return c.in
-	}
-	return c.Context.Value(key)
 }

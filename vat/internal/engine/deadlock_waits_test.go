@@ -9,7 +9,7 @@ import (
 // TestTraceBeforeDestination traces waits on a reference whose destination a queued event has yet to set, as after FromClient.
 func TestTraceBeforeDestination(t *testing.T) {
 	e := NewAlone()
-	defer e.Close(func() {})
+	defer e.Close()
 	r := NewRef(e, nil)
 	e.Loop.Run(func() {
 		defer func() {

@@ -33,12 +33,8 @@ func (c recordedCall) recordOrRefuse(err error) error {
 		return c.refuse(err)
 	}
 	call := capability.RecordedCall{
-		Label: c.to.label(), Method: *c.method, Metadata: c.options.Metadata, Own: c.options.Metadata, Err: c.params.Err,
+		Label: c.to.Label(), Method: *c.method, Metadata: c.options.Metadata, Own: c.options.Metadata, Err: c.params.Err,
 		HasResults: c.mode != posted && c.raw == nil,
-	}
-	if call.Label == nil {
-		call.Target = c.to.Client(nil)
-		defer call.Target.Release()
 	}
 	call.Key, _ = c.ctx.Value(capability.OutgoingKey{}).(string)
 	var e *Engine

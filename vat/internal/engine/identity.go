@@ -38,3 +38,48 @@ func (r *Ref) ObjectID() (id ObjectID) {
 	}
 	return id
 }
+
+// IsSame reports whether r and other are known to refer to the same object. Both may be null.
+func (r *Ref) IsSame(other *Ref) bool {
+	switch {
+	case r == other:
+		return true
+	case r == nil, other == nil, r.err != nil, other.err != nil:
+		return false
+	}
+	return r.end() == other.end()
+}
+
+// end returns the object that r leads to. For an object in another vat, it returns the destination
+// through which the vat of r reaches the object.
+func (r *Ref) end() any {
+	e := r.e.Load()
+	switch {
+	case r.own != nil:
+		return r.own
+	case r.local.Load() != nil && !r.isReleased():
+		return r.object()
+	case e == nil: // The call that returns r was not sent yet.
+		return r
+	}
+	var end graph.Destination
+	e.Loop.Run(func() { end = graph.End(r.destination()) })
+	if end == releasedTarget { // All released references lead there.
+		return r
+	}
+	if b := bindingAt(end); b != nil {
+		return b.object
+	}
+	return end
+}
+
+// An Endpoint identifies where a reference leads. It is comparable, and meaningful while the reference isn't released.
+type Endpoint struct{ end any }
+
+// Endpoint returns where r, which may be null, leads now.
+func (r *Ref) Endpoint() Endpoint {
+	if r == nil || r.err != nil {
+		return Endpoint{r}
+	}
+	return Endpoint{r.end()}
+}

@@ -14,7 +14,7 @@ type gift struct {
 // Give implements vat.Give.
 func Give(ctx context.Context, r *Ref) {
 	m := IncomingOf(ctx)
-	if m == nil || r == nil {
+	if r.entrust(); m == nil || r == nil {
 		return
 	}
 	if d := m.direct(); d != nil && d.isAsk { // The caller gets r itself, not a copy.

@@ -153,7 +153,7 @@ var errPanic = errors.New("the method panicked")
 
 // measure runs a method with ctx, which is m or its Message, and reports it to x. It advances now, a result of Engine.Uptime,
 // from the beginning to the end.
-func (m meteredMethod) measure(ctx context.Context, x *meter.Method, run methodFunc, now *time.Duration) (err error) {
+func (m meteredMethod) measure(ctx context.Context, x *meter.Method, handler capability.Handler, now *time.Duration) (err error) {
 	var t meter.Trace
 	var span meter.Span
 	if m.call.Caller.Size() > 0 || m.bound != nil { // Otherwise neither the call nor ctx has a trace.
@@ -177,7 +177,7 @@ func (m meteredMethod) measure(ctx context.Context, x *meter.Method, run methodF
 		*now = m.e.Uptime()
 		x.End(meter.Server, span, *now-began, err)
 	}()
-	return run(ctx, nil)
+	return handler.Serve(ctx, m.Incoming)
 }
 
 // countDropped reports a call that leaves its mailbox with err, and has not begun.

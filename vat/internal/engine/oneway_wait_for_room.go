@@ -168,7 +168,7 @@ func (w *roomWait) patience(search *cycleSearch, holdsUp bool, seen uint32) mail
 // mailbox from draining: it has the turn, occupies a pool's worker, or takes up room in a full mailbox.
 func (w *roomWait) findSender() (m *Incoming, holdsUp bool) {
 	m = IncomingOf(w.ctx)
-	if m == nil || m.binding == nil {
+	if m == nil {
 		own := runningOn.Of(pool.CurrentGoroutine())
 		if own == nil {
 			return nil, false

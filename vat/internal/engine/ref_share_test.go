@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -29,19 +29,19 @@ func (b *box) Shutdown() { close(b.isShut) }
 
 func newBox(e *Engine) (*Ref, *box) {
 	b := &box{isShut: make(chan struct{})}
-	r := NewObject([]server.Method{
-		{Method: setMethod, Impl: func(ctx context.Context, _ *server.Call) error {
+	r := NewObject([]capability.Method{
+		{Method: setMethod, Handler: capability.HandlerFunc(func(ctx context.Context, _ capability.Incoming) error {
 			var params capnp.Struct
 			table, _ := IncomingOf(ctx).Params(&params)
 			p, err := params.Ptr(0)
 			b.held = table.At(p)
 			return err
-		}},
-		{Method: getMethod, Impl: func(ctx context.Context, _ *server.Call) error {
+		})},
+		{Method: getMethod, Handler: capability.HandlerFunc(func(ctx context.Context, _ capability.Incoming) error {
 			var results capnp.Struct
 			table := IncomingOf(ctx).Results(&results, oneRef, 0)
 			return results.SetPtr(0, table.Add(results.Segment(), b.held))
-		}},
+		})},
 	}, b)
 	r.e.Store(e)
 	return r, b
@@ -102,7 +102,7 @@ func TestSettledReferencesTakeNoTurn(t *testing.T) {
 func TestForgottenCopiesAreCollected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := New(Config{Driver: NewAlone().Driver.Config})
-		defer e.Close(func() {})
+		defer e.Close()
 		holder, state := newBox(e)
 		defer holder.Release()
 		x, object := newBox(e)

@@ -1,17 +1,11 @@
 package engine
 
-import (
-	"capnproto.org/go/capnp/v3"
-
-	"github.com/vatwork/vatwork/vat/internal/graph"
-)
-
 // This file tells package names which published objects a stopping vat can keep serving.
 
-// OutlivesName reports whether c leads to an object of this vat that serves calls, and that a stop needn't release: an actor,
+// OutlivesName reports whether r leads to an object of this vat that serves calls, and that a stop needn't release: an actor,
 // which the stop ends anyway, or a plain object without a Shutdown method.
-func (e *Engine) OutlivesName(c capnp.Client) bool {
-	o := e.objectOf(c)
+func (r *Ref) OutlivesName() bool {
+	o := r.endObject()
 	if o == nil {
 		return false
 	}
@@ -21,22 +15,16 @@ func (e *Engine) OutlivesName(c capnp.Client) bool {
 	return !o.hasStopped()
 }
 
-// HasStopped reports whether c leads to an actor of this vat that has stopped.
-func (e *Engine) HasStopped(c capnp.Client) bool {
-	o := e.objectOf(c)
+// HasStopped reports whether r leads to an actor of this vat that has stopped.
+func (r *Ref) HasStopped() bool {
+	o := r.endObject()
 	return o != nil && o.hasStopped()
 }
 
 func (o *object) hasStopped() bool { return !o.isPlain() && o.host().Err() != nil }
 
-// objectOf returns the object of this vat that c leads to, or nil.
-func (e *Engine) objectOf(c capnp.Client) (o *object) {
-	to := e.Clients.Find(c)
-	e.Loop.Run(func() {
-		defer to.Release()
-		if b := bindingAt(graph.End(to)); b != nil {
-			o = b.object
-		}
-	})
+// endObject returns the object of its vat that r leads to, or nil.
+func (r *Ref) endObject() *object {
+	o, _ := r.Endpoint().end.(*object)
 	return o
 }

@@ -211,7 +211,7 @@ func (h callHandle) Cancel(cause *rpc.Exception) {
 
 // class returns the class of a method or callback, which may be nil.
 func (m *Incoming) class() stop.Class {
-	if m == nil || m.binding == nil || m.lifetimeNow() == excused {
+	if m == nil || m.lifetimeNow() == excused {
 		return stop.Background
 	}
 	class := session.ClassOf(m.call.Method, m.call.Caller)

@@ -87,7 +87,7 @@ func (m *Incoming) delayResults() {
 // delayClients is delayResults for capnpc-go's code, in a turn. It takes ownership of caps, which are those of msg.
 func (e *Engine) delayClients(msg *capnp.Message, caps []graph.Destination) []graph.Destination {
 	for i := range caps {
-		if link := e.Clients.Passing(msg.CapTable().At(i)); link != nil {
+		if link := e.Clients.Passing(msg, i); link != nil {
 			caps[i] = e.Core.AfterItems(caps[i], link, e.post)
 		}
 	}

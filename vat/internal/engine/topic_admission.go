@@ -41,7 +41,7 @@ func entryPointOf(c *session.Call) entryPoint {
 func LeaveMailbox(ctx context.Context) (undo func()) {
 	FreeWorker(ctx)
 	m := IncomingOf(ctx)
-	if m == nil || m.binding == nil || m.entry.Work == nil {
+	if m == nil || m.entry.Work == nil {
 		return func() {}
 	}
 	m.mu.Lock()

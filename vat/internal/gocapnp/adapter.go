@@ -13,10 +13,7 @@ type Adapter struct {
 	*engine.Engine
 	hasStreams atomic.Bool // capnpc-go's code has sent a stream item.
 	servers    servers
-
-	// These belong to the loop:
-	promises map[*Promise]bool // promises that are still needed, and not resolved
-	isClosed bool
+	asking     atomic.Uintptr // the pool.Goroutine that is in Ask, or 0
 }
 
 var warnOfVersion sync.Once
@@ -29,14 +26,11 @@ func New(cfg engine.Config) *Adapter {
 				"once, release results last, and check capabilities for null. Code of vatgen is not affected")
 		})
 	}
-	a := &Adapter{Engine: engine.New(cfg), promises: map[*Promise]bool{}}
+	a := &Adapter{Engine: engine.New(cfg)}
 	a.Clients = a
 	return a
 }
 
 func init() {
-	engine.NewClients = func(e *engine.Engine) engine.Clients { return &Adapter{Engine: e, promises: map[*Promise]bool{}} }
+	engine.NewClients = func(e *engine.Engine) engine.Clients { return &Adapter{Engine: e} }
 }
-
-// Close ends the contexts of all methods that still run, and breaks the promises that nobody has resolved.
-func (a *Adapter) Close() { a.Engine.Close(a.endPromises) }

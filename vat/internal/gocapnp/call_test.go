@@ -248,7 +248,7 @@ func TestPromise(t *testing.T) {
 	w.vat("plain:carol", capnp.Client(service))
 	_, ofBob := newProbe()
 	bob := w.vat("plain:bob", capnp.Client(ofBob))
-	client, promise := bob.NewPromise()
+	client, promise := bob.newPromise()
 	local := ofBob.AddRef()
 	defer local.Release()
 	keep(t, local, testapi.Probe(client))
@@ -274,10 +274,23 @@ func TestPromise(t *testing.T) {
 	}
 }
 
+// A clientPromise is a promise that is resolved to a client.
+type clientPromise struct {
+	*engine.Promise
+	adapter *Adapter
+}
+
+func (p clientPromise) Fulfill(c capnp.Client) { p.adapter.Fulfill(p.Promise, c) }
+
+func (a *Adapter) newPromise() (capnp.Client, clientPromise) {
+	r, p := a.NewPromise()
+	return engine.As[capnp.Client](nil, r), clientPromise{p, a}
+}
+
 // TestPromiseOfClosedVat makes a promise after the vat has broken all others.
 func TestPromiseOfClosedVat(t *testing.T) {
 	v := newWorld(t).vat("plain:alice", capnp.Client{})
-	v.Loop.Run(v.endPromises)
+	v.Adapter.Close()
 	hasEnded := false
 	v.Loop.Run(func() {
 		_, d := v.BeginPromise(func() { hasEnded = true })
@@ -290,7 +303,7 @@ func TestPromiseOfClosedVat(t *testing.T) {
 
 func TestRejectedPromise(t *testing.T) {
 	v := newWorld(t).vat("plain:alice", capnp.Client{})
-	client, promise := v.NewPromise()
+	client, promise := v.newPromise()
 	defer client.Release()
 	answer, release := testapi.Probe(client).Self(t.Context(), nil)
 	defer release()
@@ -379,7 +392,7 @@ func (returning) Unused(*session.Object) turns.Task { return nil }
 // release does not wait for the delivery.
 func TestReleaseBeforeDelivery(t *testing.T) {
 	v := newWorld(t).vat("plain:alice", capnp.Client{})
-	client, p := v.NewPromise()
+	client, p := v.newPromise()
 	defer p.Reject(errors.New("not needed"))
 	defer client.Release()
 	answer, release := client.SendCall(t.Context(), capnp.Send{})

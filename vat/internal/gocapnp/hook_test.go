@@ -124,7 +124,7 @@ func TestClientOrder(t *testing.T) {
 func TestPromiseResolve(t *testing.T) {
 	capnpbugs.SkipIfOff(t)
 	alice := newWorld(t).vat("plain:alice", capnp.Client{})
-	c, promise := alice.NewPromise()
+	c, promise := alice.newPromise()
 	defer c.Release()
 	snapshot := c.Snapshot()
 	defer snapshot.Release()
@@ -145,7 +145,7 @@ func TestResolveAfterRelease(t *testing.T) {
 	atBob, service := newProbe()
 	defer atBob.release()
 	bob := w.vat("plain:bob", capnp.Client(service))
-	c, promise := bob.NewPromise()
+	c, promise := bob.newPromise()
 	atBob.held = testapi.Probe(c)
 	remote := testapi.Probe(w.vat("plain:alice", capnp.Client{}).reach("plain:bob"))
 	defer remote.Release()

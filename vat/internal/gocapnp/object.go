@@ -7,6 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/base/osutil/machine"
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -53,11 +54,11 @@ func (o *clientObject) runner(s *capnpbugs.Server) *engine.Server {
 	if s == nil {
 		return &engine.Server{Tag: o, Value: value, Find: o.forwarder, IsForeign: true, IsOutside: !isServer}
 	}
-	runner := &engine.Server{Tag: o, Value: value, Methods: Methods(s.Methods(), s)}
+	runner := &engine.Server{Tag: o, Value: value, Methods: methodsOn(s, s.Methods())}
 	if s.HandleUnknownMethod != nil { // Otherwise the engine keeps watches out of the mailbox.
-		runner.Find = func(m capnp.Method) *server.Method {
+		runner.Find = func(m capnp.Method) *capability.Method {
 			if found := s.HandleUnknownMethod(m); found != nil {
-				return &Methods([]server.Method{*found}, s)[0]
+				return &methodsOn(s, []server.Method{*found})[0]
 			}
 			return nil
 		}
@@ -76,8 +77,8 @@ func serverAt(d graph.Destination) *clientObject {
 }
 
 // forwarder returns a method that calls m on the client of o, and returns its results.
-func (o *clientObject) forwarder(m capnp.Method) *server.Method {
-	return &server.Method{Method: m, Impl: func(ctx context.Context, _ *server.Call) error {
+func (o *clientObject) forwarder(m capnp.Method) *capability.Method {
+	return &capability.Method{Method: m, Handler: capability.HandlerFunc(func(ctx context.Context, _ capability.Incoming) error {
 		in := engine.IncomingOf(ctx)
 		if _, call := in.Serving(); o.isOfVat {
 			ctx = callctx.Forwarded{Context: ctx, Caller: call.PassedOn()}
@@ -87,7 +88,7 @@ func (o *clientObject) forwarder(m capnp.Method) *server.Method {
 		in.Go()
 		<-outcome.done
 		return outcome.err
-	}}
+	})}
 }
 
 // An awaitedReturner also records how and when its call ends.

@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -35,8 +36,16 @@ type servedMethod struct {
 	is, isKnown bool
 }
 
-// NoteServer records the methods of s, a server of capnpc-go's code. s may be nil.
-func (a *Adapter) NoteServer(s any, methods []server.Method) {
+// MethodsOf is like Methods, for those of the server s in the vat of a.
+func MethodsOf[M capability.Method | server.Method](a *Adapter, s any, all []M) []capability.Method {
+	if foreign, isForeign := any(all).([]server.Method); isForeign {
+		a.noteServer(s, foreign)
+	}
+	return Methods(all)
+}
+
+// noteServer records the methods of s, a server of capnpc-go's code. s may be nil.
+func (a *Adapter) noteServer(s any, methods []server.Method) {
 	if s == nil || len(methods) == 0 {
 		return
 	}
@@ -50,11 +59,11 @@ func (a *Adapter) NoteServer(s any, methods []server.Method) {
 	a.servers.types.Store(key, nil)
 }
 
-// noteClient is NoteServer for the server behind c, if it has one.
+// noteClient is noteServer for the server behind c, if it has one.
 func (a *Adapter) noteClient(c capnp.ClientSnapshot) {
 	if s := capnpbugs.ServerOf(c); s != nil {
 		value, _ := server.IsServer(c.Brand())
-		a.NoteServer(value, s.Methods())
+		a.noteServer(value, s.Methods())
 	}
 }
 

@@ -71,7 +71,7 @@ func TestTurnPanics(t *testing.T) {
 			return err
 		}},
 		{"promise", func(v *testVat, _ testapi.Probe) error {
-			c, p := v.NewPromise()
+			c, p := v.newPromise()
 			defer c.Release()
 			p.Fulfill(v.newClient(&faulty{inHold: true}))
 			return pass(testapi.Probe(c), capnp.Client{})

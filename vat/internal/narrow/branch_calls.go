@@ -31,10 +31,10 @@ const (
 
 func init() {
 	for _, m := range []uint16{gateMethod, adoptMethod} { // A stop serves the calls that are pipelined on these.
-		stop.DeclareID(stop.Incidental, vatnet.Narrowing_TypeID, m)
+		stop.Declare(stop.Incidental, vatnet.Narrowing_TypeID, m)
 	}
 	for _, m := range []uint16{revokeBranchMethod, renewMethod, finishMethod, revokeParentMethod} {
-		stop.DeclareID(stop.Background, vatnet.Narrowing_TypeID, m)
+		stop.Declare(stop.Background, vatnet.Narrowing_TypeID, m)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 
 var programs, runtimes = rpc.Method{Interface: 0xc0ffee, Ordinal: 1}, rpc.Method{Interface: 0xc0ffee, Ordinal: 2}
 
-func init() { stop.DeclareID(stop.Background, runtimes.Interface, runtimes.Ordinal) }
+func init() { stop.Declare(stop.Background, runtimes.Interface, runtimes.Ordinal) }
 
 func TestIsResult(t *testing.T) {
 	for name, c := range map[string]struct {

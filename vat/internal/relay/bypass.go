@@ -3,14 +3,13 @@ package relay
 import (
 	"context"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/shutdown"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A Drain is a Relay as a graceful stop needs it. A relay makes calls wait for the next host. Calls with a drain token must not, because
@@ -51,16 +50,13 @@ func (x *Drain) WithToken(ctx context.Context, onlyCallbacks bool) (_ context.Co
 	return callctx.WithOptions(ctx, func(o *callctx.Options) { o.Token = token }), true
 }
 
-// Bypass sends such calls to c, which may be null, while the relay has no object. It takes ownership of c, and returns
+// Bypass sends such calls to object, which may be null, while the relay has none. The caller keeps its reference. Bypass returns
 // the previous bypass, which the caller must release.
-func (x *Drain) Bypass(c capnp.Client, onlyCallbacks bool) (previous capnp.Client) {
-	local, relay := x.table.local, (*Relay)(x)
-	to := local.Find(c)
-	c.Release()
+func (x *Drain) Bypass(object ref.Ref, onlyCallbacks bool) (previous ref.Ref) {
+	local, relay, loan := x.table.local, (*Relay)(x), engine.RefIn(object).Lend()
 	local.Loop.RunAfter(func() {
-		if x.bypass != nil {
-			previous, x.bypass = local.Client(x.bypass), nil
-		}
+		to := loan.Take(local)
+		previous, x.bypass = x.table.refTo(x.bypass), nil
 		if to == session.Null || x.err != nil {
 			to.Release()
 			return

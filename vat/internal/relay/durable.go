@@ -1,8 +1,6 @@
 package relay
 
 import (
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/actors/host"
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -11,7 +9,7 @@ import (
 )
 
 // This file has the methods for the relays of durable objects. A call on such an object passes two, one at its caller and one at its host,
-// and a program may call another object with each request. So these methods take references, and don't wait for the vat's loop. They take
+// and a program may call another object with each request. So these methods don't wait for the vat's loop. They take
 // effect in order, and before all later calls through the relay. The owner must not create references or change the target concurrently.
 //
 // Changing a relay's target has to wait for the calls that are passing it. But most of these relays change only before their first
@@ -22,14 +20,12 @@ type DurableConfig struct {
 	// These are as in Config.
 	HoldWhenLost bool
 	OnWait       func()
-	Answer       map[uint64]func() capnp.Client
+	Label        capability.Label
+	Answer       map[uint64]func() ref.Ref
 
 	// ReportAs is the name under which Vat.Waiting counts the relay's calls. Unlike with Config.Name, relays with the same
 	// name don't share a limit for their messages.
 	ReportAs string
-
-	// Label is attached to each client for the relay, and identifies it in recorded calls.
-	Label capability.Label
 
 	// Actor returns the actor that the relay stands for, or nil while the object is evicted. It lets vat.Stop and vat.Restart accept
 	// references to the relay.
@@ -38,8 +34,7 @@ type DurableConfig struct {
 
 // NewDurable returns a new relay, which is retained once.
 func (t *Table) NewDurable(cfg DurableConfig) *Relay {
-	x := &Relay{cfg: Config{HoldWhenLost: cfg.HoldWhenLost, OnWait: cfg.OnWait, Answer: cfg.Answer}, name: cfg.ReportAs, actor: cfg.Actor}
-	x.source.Label = cfg.Label
+	x := &Relay{cfg: Config{HoldWhenLost: cfg.HoldWhenLost, OnWait: cfg.OnWait, Answer: cfg.Answer, Label: cfg.Label}, name: cfg.ReportAs, actor: cfg.Actor}
 	t.add(x)
 	return x
 }
@@ -66,15 +61,10 @@ func (x *Relay) ResultRef() ref.Ref { return x.newRef(true) }
 
 func (x *Relay) newRef(isResult bool) ref.Ref {
 	x.isShared.Store(true)
-	return engine.As[ref.Ref](nil, x.source.NewRef(x.table.local.Engine, isResult))
+	return engine.As[ref.Ref](nil, x.source.NewRef(x.table.local, isResult))
 }
 
-// ConnectTo forwards calls to an object. The caller keeps its reference.
-func (x *Relay) ConnectTo(to ref.Ref) {
-	x.apply(&connecting{Relay: x, to: engine.RefIn(to).Lend()})
-}
-
-// ConnectResult is like ConnectTo for the result of a call on via, and takes ownership of the result. If the call fails, failed
+// ConnectResult is like Connect for the result of a call on via, and takes ownership of the result. If the call fails, failed
 // gets its error, and must not block.
 func (x *Relay) ConnectResult(result, via ref.Ref, failed func(error)) {
 	r := engine.RefIn(result)
@@ -125,9 +115,12 @@ func (x *disconnecting) Handle() {
 }
 
 func (x *connecting) Handle() {
-	to := x.to.Take(x.table.local.Engine)
-	if host := session.HostOf(to); host != nil {
+	to := x.to.Take(x.table.local)
+	if host := session.HostOf(to); host != nil && x.moves == nil {
 		x.table.imports.Add(string(host.Peer()))
+	}
+	if x.moves != nil && x.onToken == nil && to != session.Null {
+		x.leadTo(to)
 	}
 	x.connect(to)
 	if x.result != nil {

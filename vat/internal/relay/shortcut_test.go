@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"capnproto.org/go/capnp/v3"
+
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -33,8 +35,8 @@ func newKey(v *vat.Vat) key {
 	k := key{kernel.Of(v).Relays.NewDurable(kernel.DurableConfig{}), kernel.Of(v).Relays.NewDurable(kernel.DurableConfig{})}
 	object := walletapi.NewWallet(new(tally))
 	defer object.Release()
-	k.host.ConnectTo(object.Ref)
-	k.caller.ConnectTo(k.host.Ref())
+	k.host.Connect(object.Ref)
+	k.caller.Connect(k.host.Ref())
 	return k
 }
 
@@ -76,7 +78,7 @@ func withVat(t *testing.T, test func(t *testing.T, v *vat.Vat, blockLoop func() 
 			t.Fatal(err)
 		}
 		defer v.Close()
-		client := newKey(v).caller.Client()
+		client := kernel.As[capnp.Client](v, newKey(v).caller.RefIfUsed())
 		defer client.Release()
 		test(t, v, func() func() {
 			end := make(chan struct{})

@@ -5,21 +5,21 @@ import (
 	"maps"
 	"slices"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/vat/internal/collector"
-	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/narrow"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/shutdown"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A Table holds the relays of one vat.
 type Table struct {
 	core   *session.Core
-	local  *gocapnp.Adapter
+	local  *engine.Engine
 	stop   *shutdown.Sequence
 	guards *narrow.Table
 	closed context.Context // done when the vat closes
@@ -30,21 +30,30 @@ type Table struct {
 }
 
 // Init prepares t for use. It isn't a constructor, because core and stop are created with methods of t as hooks.
-func (t *Table) Init(closed context.Context, core *session.Core, local *gocapnp.Adapter, stop *shutdown.Sequence, guards *narrow.Table) {
+func (t *Table) Init(closed context.Context, core *session.Core, local *engine.Engine, stop *shutdown.Sequence, guards *narrow.Table) {
 	*t = Table{core: core, local: local, stop: stop, guards: guards, closed: closed, relays: map[*Relay]struct{}{}}
 }
 
-// New adds a relay. The caller must release the client.
-func (t *Table) New(cfg Config) (c capnp.Client, x *Relay) {
-	x = &Relay{cfg: cfg, name: cfg.Name, moves: new(moves)}
+// New adds a relay. The caller must release the reference.
+func (t *Table) New(cfg Config) (ref.Ref, *Relay) {
+	x := &Relay{cfg: cfg, name: cfg.Name, moves: new(moves)}
+	x.isShared.Store(true)
 	t.add(x)
-	t.local.Loop.Run(func() { c = t.local.Client(x.source.Object) })
-	return c, x
+	return t.refTo(x.source.Object), x
+}
+
+// refTo returns a reference to d, or null if d is nil. It takes ownership of d. The caller must release the result.
+func (t *Table) refTo(d graph.Destination) ref.Ref {
+	if d == nil {
+		return ref.Ref{}
+	}
+	return engine.Wrap[ref.Ref](engine.NewOwnedRef(t.local, d))
 }
 
 // add completes a new relay. The caller owns a hold on its object.
 func (t *Table) add(x *Relay) {
 	x.table, x.source.Object = t, t.core.NewObject((*relayHost)(x))
+	x.source.Label, x.source.Object.Route = x.cfg.Label, x.cfg.Route
 	if x.cfg.Context != nil || len(x.cfg.Only) > 0 {
 		x.membrane = x.newMembrane()
 	}

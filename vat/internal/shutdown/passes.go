@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -42,13 +43,14 @@ func (q *Sequence) serveOnly(peers []rpc.VatID) {
 // that object are more likely to be new work than callbacks.
 const stallTime = time.Second
 
-// Admit returns a pass for the holder of a reconnecting reference, or nil if the vat would refuse its calls.
-func (q *Sequence) Admit(a stop.Applicant) (pass *stop.Pass) {
-	var object graph.Destination
-	if a.Object.IsValid() {
-		object = q.engine.Find(a.Object)
-	}
+// Admit returns a pass for the holder of a reconnecting reference, or nil if the vat would refuse its calls. to is the object
+// that it is going to call, or nil if there are several.
+func (q *Sequence) Admit(a stop.Applicant, to *engine.Ref) (pass *stop.Pass) {
 	q.loop.Run(func() {
+		var object graph.Destination
+		if to != nil {
+			object = to.DestinationFor(to.Engine())
+		}
 		switch {
 		case a.HasToken && (q.Phase() < stop.Recalling || slices.Contains(q.lastPeers, rpc.VatID(a.Peer))):
 			pass = q.issue(&q.tokenCalls, func() {})

@@ -130,11 +130,11 @@ func TestPassesAreRecalled(t *testing.T) {
 	simulate(t, func(v *fakeVat) {
 		for _, hasToken := range []bool{false, true} {
 			applicant := stop.Applicant{Peer: "alice", HasToken: hasToken}
-			pass := v.Admit(applicant)
+			pass := v.Admit(applicant, nil)
 			go func() {
 				<-pass.Recalled
 				time.Sleep(2 * time.Second)
-				v.note(fmt.Sprint("end, with token: ", hasToken, ", gets another: ", v.Admit(applicant) != nil))
+				v.note(fmt.Sprint("end, with token: ", hasToken, ", gets another: ", v.Admit(applicant, nil) != nil))
 				pass.End()
 			}()
 		}

@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // Scope is the instrumentation scope of all spans and metrics. Programs can filter by it.
@@ -156,7 +157,7 @@ func (m *Meter) Methods() (all []*Method) {
 }
 
 // Expect records that an object serves these methods, before their first call. m may be nil.
-func (m *Meter) Expect(methods []server.Method) {
+func (m *Meter) Expect(methods []capability.Method) {
 	if m == nil || !m.cfg.Counts {
 		return
 	}

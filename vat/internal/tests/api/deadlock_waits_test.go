@@ -7,14 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"capnproto.org/go/capnp/v3/server"
-
 	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/party"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A backCaller runs a function for each of its methods.
@@ -105,7 +104,7 @@ func TestDeadlockInOtherWaits(t *testing.T) {
 						time.Sleep(10 * time.Millisecond)
 						return greetErr(ctx, toA, "inner")
 					}}
-					b, err := vat.Spawn[greeting.Greeter](h.at(at).Vat, func(all []server.Method, b backCaller) []server.Method {
+					b, err := vat.Spawn[greeting.Greeter](h.at(at).Vat, func(all []ref.Method, b backCaller) []ref.Method {
 						return party.CarolAPIMethods(files.SinkMethods(all, b), b)
 					}, func() backCaller { return impl })
 					if err != nil {

@@ -16,7 +16,6 @@ import (
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/kernel"
 )
@@ -162,9 +161,7 @@ func TestDrainStatusBytes(t *testing.T) {
 				switch name {
 				case "thorough":
 					topic.Close(nil)
-					client := vat.ToClient(front.Vat, feed)
-					defer client.Release()
-					local := gocapnp.AdapterOf(client)
+					local := kernel.Of(front.Vat).Local
 					stop := kernel.Of(front.Vat).Stop
 					local.Loop.Run(func() { stop.FindLongLived(local.Core.Session(rpc.VatID(id("host")))) })
 				case "both stop":

@@ -15,6 +15,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/base/vatnet"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/vaultapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -400,6 +401,27 @@ func TestNarrowBehindProxy(t *testing.T) {
 	})
 }
 
+// onlyMethods returns a server of go-capnp that has the methods of s, and none of a vat's built-in interfaces.
+func onlyMethods[S any](t *testing.T, generated func([]ref.Method, S) []ref.Method, s S) capnp.Client {
+	v := fixture.Must(vat.New(vat.Config{}))
+	t.Cleanup(func() { v.Close() })
+	object := vat.ToClient(v, ref.New(generated(nil, s), nil))
+	t.Cleanup(object.Release)
+	var methods []server.Method
+	for _, m := range generated(nil, s) {
+		methods = append(methods, server.Method{Method: m.Method, Impl: func(ctx context.Context, c *server.Call) error {
+			answer, release := object.SendCall(ctx, capnp.Send{Method: m.Method, ArgsSize: c.Args().Size(), PlaceArgs: func(to capnp.Struct) error { return to.CopyFrom(c.Args()) }})
+			defer release()
+			results, err := answer.Struct()
+			if err != nil {
+				return err
+			}
+			return fixture.Must(c.AllocResults(results.Size())).CopyFrom(results)
+		}})
+	}
+	return capnp.NewClient(server.New(methods, nil, nil))
+}
+
 // TestNarrowForeignHost narrows an object of a program with only go-capnp, which doesn't understand the request. The vat checks the calls
 // itself.
 func TestNarrowForeignHost(t *testing.T) {
@@ -407,7 +429,7 @@ func TestNarrowForeignHost(t *testing.T) {
 		bob := b.at("bob").Vat
 		here, there := net.Pipe()
 		conn := gorpc.NewConn(gorpc.NewStreamTransport(there), &gorpc.Options{
-			BootstrapClient: capnp.NewClient(server.New(vaultapi.VaultMethods(nil, b.erin), nil, nil)),
+			BootstrapClient: onlyMethods(b.T, vaultapi.VaultMethods, vaultapi.VaultServer(b.erin)),
 		})
 		defer conn.Close()
 		c, err := bob.AttachTwoParty(here)

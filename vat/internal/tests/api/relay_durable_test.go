@@ -56,7 +56,7 @@ func TestDurableRelayNeedsNoTurn(t *testing.T) {
 		w.whileLoopBlocks(v, func() {
 			object := ticker.NewSubscriber(log)
 			relay = kernel.Of(v).Relays.NewDurable(kernel.DurableConfig{})
-			relay.ConnectTo(object.Ref)
+			relay.Connect(object.Ref)
 			object.Release()
 			relay.Release()
 			if !relay.Retain() {
@@ -114,7 +114,7 @@ func TestDurableRelayKeepsOrder(t *testing.T) {
 			log := &updateLog{ended: make(chan struct{})}
 			object := ticker.NewSubscriber(log)
 			send(1, 2)
-			relay.ConnectTo(object.Ref)
+			relay.Connect(object.Ref)
 			object.Release()
 			send(3, 4, 5)
 			relay.Disconnect()

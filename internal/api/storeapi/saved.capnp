@@ -2,8 +2,8 @@
 # Saved references: what the host of a store offers, and how a store keeps its entries.
 
 using Go = import "/go.capnp";
-$Go.package("savedapi");
-$Go.import("github.com/vatwork/vatwork/saved/savedapi");
+$Go.package("storeapi");
+$Go.import("github.com/vatwork/vatwork/internal/api/storeapi");
 
 interface Store {
   # Published as "saved/KEY", where KEY is the public key of the store as in its URIs.

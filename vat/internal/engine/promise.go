@@ -1,9 +1,7 @@
-package gocapnp
+package engine
 
 import (
 	"sync/atomic"
-
-	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -11,38 +9,43 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A Promise is a capability that local code will resolve, once. Calls on its client wait until then.
+// A Promise is a capability that local code will resolve, once. Calls on its reference wait until then.
 type Promise struct {
-	adapter    *Adapter
+	e          *Engine
 	isResolved atomic.Bool
 	ended      func() // see BeginPromise
 
 	ref *graph.Reference // belongs to the loop; nil once it was resolved, or is unused
 }
 
-// NewPromise returns a client and the promise that it stands for. The caller must release the client.
-func (a *Adapter) NewPromise() (capnp.Client, *Promise) {
-	p := &Promise{adapter: a, ended: func() {}}
-	c, h := a.newPromiseHook()
-	a.Loop.Do(turns.Func(func() { h.follow(p.begin()) }))
-	return c, p
+// promises are those of a vat. They belong to its loop.
+type promises struct {
+	open     map[*Promise]bool // still needed, and not resolved
+	isClosed bool
+}
+
+// NewPromise returns a reference and the promise that it stands for. It waits for a turn. The caller must release the reference.
+func (e *Engine) NewPromise() (r *Ref, _ *Promise) {
+	p := &Promise{e: e, ended: func() {}}
+	e.Loop.Run(func() { r = NewOwnedRef(e, p.begin()) })
+	return r, p
 }
 
 // BeginPromise is like NewPromise, in a turn. The caller must release the destination. ended is called in a turn, when the promise is
 // resolved, or nothing needs it any more.
-func (a *Adapter) BeginPromise(ended func()) (*Promise, graph.Destination) {
-	p := &Promise{adapter: a, ended: ended}
+func (e *Engine) BeginPromise(ended func()) (*Promise, graph.Destination) {
+	p := &Promise{e: e, ended: ended}
 	return p, p.begin()
 }
 
 // begin makes the reference for p, in a turn. The caller must release it.
 func (p *Promise) begin() graph.Destination {
-	if p.adapter.isClosed {
+	if p.e.promises.isClosed {
 		p.ended()
 		return &graph.Broken{Err: rpc.ErrClosed}
 	}
-	p.ref = p.adapter.Core.NewPromise(p)
-	p.adapter.promises[p] = true
+	p.ref = p.e.Core.NewPromise(p)
+	p.e.promises.open[p] = true
 	return p.ref.Hold()
 }
 
@@ -57,7 +60,7 @@ func (p *Promise) Unused() {
 func (p *Promise) end() {
 	ref := p.ref
 	p.ref = nil
-	delete(p.adapter.promises, p)
+	delete(p.e.promises.open, p)
 	ref.Disown()
 	p.ended()
 }
@@ -78,16 +81,16 @@ func (p *Promise) Waiting() int {
 	return p.ref.Waiting()
 }
 
-// Fulfill resolves p to c. It takes ownership of c.
-func (p *Promise) Fulfill(c capnp.Client) {
+// Fulfill resolves p to the result of to, which runs in a turn. It takes ownership of that result.
+func (p *Promise) Fulfill(to func() graph.Destination) {
 	p.markResolved()
-	p.adapter.Loop.Do(&turns.Attempt{Try: func() { p.Resolve(p.adapter.Take(c)) }, GiveUp: p.fail})
+	p.e.Loop.Do(&turns.Attempt{Try: func() { p.Resolve(to()) }, GiveUp: p.fail})
 }
 
 // Reject breaks p: calls on it fail with err.
 func (p *Promise) Reject(err error) {
 	p.markResolved()
-	p.adapter.Loop.Do(turns.Func(func() { p.fail(err) }))
+	p.e.Loop.Do(turns.Func(func() { p.fail(err) }))
 }
 
 // fail breaks p, in a turn.
@@ -112,12 +115,12 @@ func (p *Promise) Resolve(d graph.Destination) {
 }
 
 // endPromises breaks all promises, because the vat is closing.
-func (a *Adapter) endPromises() {
-	a.isClosed = true
-	for p := range a.promises {
+func (e *Engine) endPromises() {
+	e.promises.isClosed = true
+	for p := range e.promises.open {
 		p.Resolve(&graph.Broken{Err: rpc.ErrClosed})
 	}
 }
 
 // Promises returns how many promises local code still has to resolve, in a turn.
-func (a *Adapter) Promises() int { return len(a.promises) }
+func (e *Engine) Promises() int { return len(e.promises.open) }

@@ -5,8 +5,8 @@
 # whichever node has answered the look-up.
 
 using Go = import "/go.capnp";
-$Go.package("namesapi");
-$Go.import("github.com/vatwork/vatwork/vat/names/namesapi");
+$Go.package("directoryapi");
+$Go.import("github.com/vatwork/vatwork/internal/api/directoryapi");
 
 interface Directory {
   # The directory as one vat gets it, the publisher. A vat that passes it on lets others publish as itself.
