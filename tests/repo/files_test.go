@@ -18,6 +18,7 @@ func TestFiles(t *testing.T) {
 	all := sources(t)
 	for name, rule := range map[string]func(source) []string{
 		"imports": checkImports, "layers": checkVatLayers, "purity": checkPurity, "sizes": checkSizes, "prints": checkPrints,
+		"clients": checkClients,
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, s := range all {
@@ -120,6 +121,12 @@ func TestRules(t *testing.T) {
 		{"a lower floor of internal that uses a higher one", "internal/base/x/x.go", `package x; import _ "` + module + `/internal/core/mailbox"`, checkImports, 1},
 		{"a vat that uses the floor above it", "vat/x.go", `package vat; import _ "` + module + `/internal/schema/dynamic"`, checkImports, 1},
 		{"an example that uses the lowest floor", "examples/x.go", `package x; import _ "` + module + `/internal/base/errcode"`, checkImports, 1},
+		{"a client in an internal package", "internal/node/x.go", `package x; func F(c capnp.Client) {}`, checkClients, 1},
+		{"a client in a private field", "vat/x.go", `package vat; type t struct{ c capnp.Client }`, checkClients, 1},
+		{"a client only in a body", "vat/x.go", `package vat; func F() { _ = capnp.Client{} }`, checkClients, 1},
+		{"a call of go-capnp in a command", "cmd/x.go", `package main; func F(c *server.Call) {}`, checkClients, 1},
+		{"a client in a public signature", "vat/x.go", `package vat; func F() capnp.Client { return capnp.Client{} }`, checkClients, 0},
+		{"a client in the adapter", "vat/internal/gocapnp/x.go", `package x; func f(c capnp.Client) {}`, checkClients, 0},
 		{"an import of a lower part", "vat/x.go", `package vat; import _ "` + module + `/transport"`, checkImports, 0},
 		{"a test that imports more", "vat/x_test.go", `package vat; import _ "` + module + `/cluster"`, checkImports, 0},
 		{"a test that uses the command", "vat/x_test.go", `package vat; import _ "` + module + `/cmd/node"`, checkImports, 1},

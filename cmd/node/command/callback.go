@@ -5,38 +5,36 @@ import (
 	"errors"
 	"fmt"
 
-	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
-
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // ofCommand is the name of a capability that the command itself hosts. The object prints its calls.
 const ofCommand = "-"
 
-// newCallback returns an object that implements an interface and prints its calls.
-func (x *caller) newCallback(schemas *dynamic.Schemas, of types.Branded) (capnp.Client, error) {
+// newCallback returns an object that implements an interface and prints its calls. The caller must release it.
+func (x *caller) newCallback(schemas *dynamic.Schemas, of types.Branded) (ref.Ref, error) {
 	if of.ID == 0 {
-		return capnp.Client{}, errors.New("--watch: the schema does not say which interface it needs")
+		return ref.Ref{}, errors.New("--watch: the schema does not say which interface it needs")
 	}
 	methods, err := schemas.Methods([]types.Branded{of})
 	if err != nil {
-		return capnp.Client{}, err
+		return ref.Ref{}, err
 	}
-	all := make([]server.Method, len(methods))
+	all := make([]ref.Method, len(methods))
 	for i, m := range methods {
-		all[i] = server.Method{Method: m.Method, Impl: func(ctx context.Context, c *server.Call) error { return x.printCall(ctx, m, c) }}
+		all[i] = ref.Handle(&m.Method, func(ctx context.Context, c *ref.Incoming) error { return x.printCall(ctx, m, c) })
 	}
 	x.callbacks.Add(1)
-	return capnp.NewClient(server.New(all, nil, unusedCallback{x})), nil
+	return ref.New(all, unusedCallback{x}), nil
 }
 
 // printCall prints the method and the parameters of a call to a callback. The results are empty.
-func (x *caller) printCall(ctx context.Context, m dynamic.Method, c *server.Call) error {
+func (x *caller) printCall(ctx context.Context, m dynamic.Method, c *ref.Incoming) error {
 	schemas, unlock := x.lock(ctx)
 	defer unlock()
-	text, err := schemas.Call(m, c.Args())
+	text, err := schemas.Call(m, c.Params().Raw())
 	if err != nil {
 		return err
 	}
@@ -44,7 +42,7 @@ func (x *caller) printCall(ctx context.Context, m dynamic.Method, c *server.Call
 	if err != nil {
 		return err
 	}
-	if _, err := c.AllocResults(size); err != nil {
+	if err := c.Results(size, 0).Err(); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(x.out, "%s\n", text)

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/spf13/cobra"
 
@@ -22,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A caller is a command that uses an object: one that a node finds by its name, that of a saved reference, or one at the address of a server.
@@ -36,7 +36,7 @@ type caller struct {
 
 // A target is an object that can be called.
 type target struct {
-	client     capnp.Client    // borrowed
+	object     ref.Ref         // borrowed
 	interfaces []types.Branded // empty if not known yet
 }
 
@@ -61,7 +61,7 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 		return err
 	}
 	name = trimLink(name)
-	useClient := func(c capnp.Client) error { // takes ownership of c
+	useObject := func(c ref.Ref) error { // takes ownership of c
 		defer c.Release()
 		if err := x.readFile(); err != nil {
 			return err
@@ -91,11 +91,11 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 		if err != nil {
 			return err
 		}
-		return failed(x.withServer(ctx, network, address, secure, useClient))
+		return failed(x.withServer(ctx, network, address, secure, useObject))
 	case x.tls.isWanted():
 		return errors.New("--tls is for the address of a two-party server, as in tcp:127.0.0.1:4711")
 	case x.data == "" && strings.HasPrefix(name, saved.Scheme):
-		return failed(x.withLink(ctx, name, metadata, useClient))
+		return failed(x.withLink(ctx, name, metadata, useObject))
 	case x.key != "":
 		return errors.New("--key is for the URI of a saved reference, without --data: otherwise the node makes the calls, with its own key")
 	case x.data == "" && addressIn(name) != "":
@@ -112,7 +112,7 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 		if err != nil {
 			return err
 		}
-		return useClient(c)
+		return useObject(c)
 	})
 }
 
@@ -133,7 +133,7 @@ func parseMetadata(flags []string) (pairs []string, err error) {
 }
 
 // withServer gives use the bootstrap capability of a Cap'n Proto server.
-func (x *caller) withServer(ctx context.Context, network, address string, secure *tls.Config, use func(capnp.Client) error) error {
+func (x *caller) withServer(ctx context.Context, network, address string, secure *tls.Config, use func(ref.Ref) error) error {
 	v, err := control.NewVat(vat.Config{HideSchemas: true})
 	if err != nil {
 		return err
@@ -144,14 +144,14 @@ func (x *caller) withServer(ctx context.Context, network, address string, secure
 	if err != nil {
 		return errors.Join(&exc.Exception{Type: exc.Disconnected, Cause: x.tls.explain(err)}, v.Close())
 	}
-	return cmp.Or(use(c), v.Close())
+	return cmp.Or(use(vat.FromClient[ref.Ref](v, c)), v.Close())
 }
 
 // withLink gives use the object of a saved reference, without a node on this machine.
-func (x *caller) withLink(ctx context.Context, uri string, metadata []string, use func(capnp.Client) error) error {
+func (x *caller) withLink(ctx context.Context, uri string, metadata []string, use func(ref.Ref) error) error {
 	dialing, cancel := x.bounded(ctx)
 	defer cancel()
-	c, client, err := saved.Dial[capnp.Client](dialing, uri, func(cfg *vatwork.ClientConfig) {
+	c, client, err := saved.Dial[ref.Ref](dialing, uri, func(cfg *vatwork.ClientConfig) {
 		cfg.Name, cfg.Key, cfg.Logger, cfg.Metadata = "vatnode", x.key, slog.New(slog.DiscardHandler), map[string]string{}
 		for pair := range slices.Chunk(metadata, 2) {
 			cfg.Metadata[pair[0]] = pair[1]
@@ -164,20 +164,20 @@ func (x *caller) withLink(ctx context.Context, uri string, metadata []string, us
 }
 
 // lookup returns the object of a published name, a key or a saved reference. The caller must release it.
-func (x *caller) lookup(whole context.Context, name string) (capnp.Client, error) {
+func (x *caller) lookup(whole context.Context, name string) (ref.Ref, error) {
 	if !x.node.IsValid() {
-		return capnp.Client{}, fmt.Errorf("%s: only an object that has a name itself can be given capabilities by their names", name)
+		return ref.Ref{}, fmt.Errorf("%s: only an object that has a name itself can be given capabilities by their names", name)
 	}
 	ctx, cancel := x.bounded(whole)
 	defer cancel()
 	name = trimLink(name)
 	if strings.HasPrefix(name, saved.Scheme) { // The node restores a link, so it must be one of the vats that may use it.
-		c, err := saved.Restore[capnp.Client](ctx, x, name)
+		c, err := saved.Restore[ref.Ref](ctx, x, name)
 		return c, plain(err)
 	}
 	if _, err := x.describe(ctx, name); err != nil {
 		if at := addressIn(name); at != "" {
-			return capnp.Client{}, fmt.Errorf("%w; give %s for the server at that address", err, at)
+			return ref.Ref{}, fmt.Errorf("%w; give %s for the server at that address", err, at)
 		}
 		if kind, _, isKey := strings.Cut(name, "/"); isKey && x.wait > 0 {
 			x.awaitKind(ctx, kind)
@@ -186,6 +186,6 @@ func (x *caller) lookup(whole context.Context, name string) (capnp.Client, error
 		defer cancel()
 		return x.lookupKey(ctx, name, err)
 	}
-	c, err := names.Lookup[capnp.Client](ctx, x.directory, name)
+	c, err := names.Lookup[ref.Ref](ctx, x.directory, name)
 	return c, plain(err)
 }

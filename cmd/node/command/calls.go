@@ -17,29 +17,58 @@ import (
 
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// A sentCall is a call whose results may not have arrived.
-type sentCall struct {
+// A dynamicCall is a call of a method from a schema that was loaded at run time. It implements dynamic.Call.
+type dynamicCall struct {
 	dynamic.Method
-	answer  *capnp.Answer
-	release func()
+	*ref.Call
+	ctx  context.Context
+	on   ref.Ref
+	find func(name string, of types.Branded) (ref.Ref, error)
+	refs []ref.Ref // in the parameters; held until the call is sent
+	next target    // in the results, for the next step; may be null
+}
+
+func (c *dynamicCall) Begin(size capnp.ObjectSize) capnp.Struct {
+	c.Call = ref.Begin(c.ctx, c.on, &c.Method.Method, size, 0)
+	return c.Call.Params().Raw()
+}
+
+func (c *dynamicCall) Capability(name string, of types.Branded) (capnp.Ptr, error) {
+	x, err := c.find(name, of)
+	c.refs = append(c.refs, x)
+	return c.Call.Params().RawRef(x), err
+}
+
+func (c *dynamicCall) releaseParams() {
+	for _, x := range c.refs {
+		x.Release()
+	}
+}
+
+// release ends a call that was started. Its context must have ended, unless its results have arrived.
+func (c *dynamicCall) release() {
+	c.next.object.Release()
+	c.Wait()
+	c.End()
 }
 
 // callAll makes the calls of all steps, and prints the results of the last one. If there are
 // callbacks, it then waits for their end.
 func (x *caller) callAll(whole context.Context, on target, steps []step) error {
 	x.schemas.ReadableData = x.isWatching // Only a person uses --watch.
-	ctx := whole                          // Callbacks, and parameters from standard input, can arrive at any time.
 	readsInput := slices.ContainsFunc(steps, func(s step) bool { return s.params == "-" })
 	x.schemas.QuotesExamples = !readsInput
-	if !x.isWatching && !readsInput {
-		var cancel context.CancelFunc
-		ctx, cancel = x.bounded(whole)
-		defer cancel()
+	bound := x.bounded
+	if x.isWatching || readsInput { // Callbacks, and parameters from standard input, can arrive at any time.
+		bound = context.WithCancel
 	}
-	var sent []sentCall
+	ctx, cancel := bound(whole)
+	var sent []*dynamicCall
 	defer func() {
+		cancel()
 		for _, c := range slices.Backward(sent) {
 			c.release()
 		}
@@ -47,10 +76,7 @@ func (x *caller) callAll(whole context.Context, on target, steps []step) error {
 	object := on
 	for i, s := range steps {
 		if i > 0 && !s.isSame {
-			var err error
-			if on, err = x.capability(ctx, sent[len(sent)-1], s.path); err != nil {
-				return err
-			}
+			on = sent[len(sent)-1].next
 		}
 		m, err := x.method(whole, &on, s.method)
 		if err != nil {
@@ -62,7 +88,7 @@ func (x *caller) callAll(whole context.Context, on target, steps []step) error {
 			}
 			continue
 		}
-		c, err := x.send(ctx, on, m, s.params, i == len(steps)-1)
+		c, err := x.send(ctx, on, m, s.params, steps[i+1:], i == len(steps)-1 && x.isWatching)
 		if err != nil {
 			return err
 		}
@@ -75,10 +101,11 @@ func (x *caller) callAll(whole context.Context, on target, steps []step) error {
 }
 
 // finish waits for the results of calls, and prints the last ones if hasLast is set. With --watch, it leaves out empty results.
-func (x *caller) finish(ctx context.Context, sent []sentCall, hasLast bool) (err error) {
+func (x *caller) finish(ctx context.Context, sent []*dynamicCall, hasLast bool) (err error) {
 	var results capnp.Struct
 	for _, c := range sent {
-		results, err = c.answer.Struct()
+		r := c.Wait()
+		results, err = r.Raw(), r.Err()
 		if capnp.IsUnimplemented(err) { // A schema from a file may not match the object.
 			return fmt.Errorf("the object does not implement %s of %s: %w", c.MethodName, c.InterfaceName, plain(err))
 		}
@@ -112,31 +139,27 @@ func (x *caller) awaitCallbacks(ctx context.Context, object target) error {
 		return nil
 	case <-ended:
 	}
-	if _, err := x.interfacesOf(ctx, object.client); exc.TypeOf(err) == exc.Disconnected && ctx.Err() == nil {
+	if _, err := x.interfacesOf(ctx, object.object); exc.TypeOf(err) == exc.Disconnected && ctx.Err() == nil {
 		return plain(err)
 	}
 	return nil
 }
 
-// capability returns the target at a path in the results of a call. The results own it.
-func (x *caller) capability(ctx context.Context, of sentCall, path []string) (target, error) {
+// pipeline sets c.next to the target at a path in the results of c, before c is sent.
+func (x *caller) pipeline(ctx context.Context, c *dynamicCall, path []string) error {
 	schemas, unlock := x.lock(ctx)
 	defer unlock()
-	ops, interfaces, err := schemas.Capability(of.Method, path)
-	if err != nil {
-		return target{}, err
+	pointers, interfaces, err := schemas.Capability(c.Method, path)
+	if err == nil {
+		c.next = target{c.Ref(pointers...), interfaces}
 	}
-	future := of.answer.Future()
-	for _, op := range ops {
-		future = future.Field(op.Field, nil)
-	}
-	return target{future.Client(), interfaces}, nil
+	return err
 }
 
 // method returns a method of on. It first asks for the interfaces of on if they are unknown.
 func (x *caller) method(ctx context.Context, on *target, name string) (m dynamic.Method, err error) {
 	if len(on.interfaces) == 0 {
-		if on.interfaces, err = x.identify(ctx, on.client); err != nil {
+		if on.interfaces, err = x.identify(ctx, on.object); err != nil {
 			return m, err
 		}
 	}
@@ -158,29 +181,27 @@ func (x *caller) method(ctx context.Context, on *target, name string) (m dynamic
 	return m, err
 }
 
-// params returns a call with parameters in JSON. If fill is set, missing capabilities become
-// callbacks. The caller must call release when the parameters are sent.
-func (x *caller) params(ctx context.Context, m dynamic.Method, text string, fill bool) (send capnp.Send, release func(), err error) {
+// begin returns a call with parameters in JSON. If fill is set, missing capabilities become
+// callbacks. The caller must call releaseParams when the call is sent.
+func (x *caller) begin(ctx context.Context, on target, m dynamic.Method, text string, fill bool) (_ *dynamicCall, err error) {
 	schemas, unlock := x.lock(ctx)
 	defer unlock()
 	if fill {
 		if text, err = withCallbacks(schemas, m, text); err != nil {
-			return send, nil, err
+			return nil, err
 		}
 	}
-	args, err := schemas.Params(m, text, func(name string, of types.Branded) (capnp.Client, error) {
+	c := &dynamicCall{Method: m, ctx: ctx, on: on.object, find: func(name string, of types.Branded) (ref.Ref, error) {
 		if name == ofCommand && x.isWatching {
 			return x.newCallback(schemas, of)
 		}
 		return x.lookup(ctx, name)
-	})
-	if err != nil {
-		return send, nil, fmt.Errorf("%s: %w", m.MethodName, err)
+	}}
+	if _, err := schemas.Params(m, text, c); err != nil {
+		c.releaseParams()
+		return nil, fmt.Errorf("%s: %w", m.MethodName, err)
 	}
-	// PlaceArgs may run after unlock, when the schemas must not be used. So it copies a
-	// finished message.
-	return capnp.Send{Method: m.Method, ArgsSize: args.Size(), PlaceArgs: func(to capnp.Struct) error { return to.CopyFrom(args) }},
-		args.Message().Release, nil
+	return c, nil
 }
 
 // withCallbacks adds a callback for each capability that is missing in parameters.
@@ -207,15 +228,19 @@ func withCallbacks(schemas *dynamic.Schemas, m dynamic.Method, text string) (str
 	return string(whole), err
 }
 
-// send begins a call.
-func (x *caller) send(ctx context.Context, on target, m dynamic.Method, params string, isLast bool) (sentCall, error) {
-	send, release, err := x.params(ctx, m, params, isLast && x.isWatching)
+// send starts a call. later has the steps after it, and fill is as for begin.
+func (x *caller) send(ctx context.Context, on target, m dynamic.Method, params string, later []step, fill bool) (*dynamicCall, error) {
+	c, err := x.begin(ctx, on, m, params, fill)
 	if err != nil {
-		return sentCall{}, err
+		return nil, err
 	}
-	defer release()
-	c := sentCall{Method: m}
-	c.answer, c.release = on.client.SendCall(ctx, send)
+	defer c.releaseParams()
+	if len(later) > 0 && !later[0].isSame {
+		if err := x.pipeline(ctx, c, later[0].path); err != nil {
+			return nil, err
+		}
+	}
+	c.Start()
 	return c, nil
 }
 
@@ -239,12 +264,12 @@ func (x *caller) callInput(whole context.Context, in io.Reader, on target, m dyn
 		return plain(err)
 	}
 	err := eachValue(whole, in, func(params string) error {
-		send, release, err := x.params(ctx, m, params, false)
+		c, err := x.begin(ctx, on, m, params, false)
 		if err != nil {
 			return err
 		}
-		defer release()
-		if err := await(func() error { return on.client.SendStreamCall(ctx, send) }); err != nil {
+		defer c.releaseParams()
+		if err := await(c.Stream); err != nil {
 			return fmt.Errorf("this call or one before it: %w", err)
 		}
 		return nil
@@ -252,17 +277,17 @@ func (x *caller) callInput(whole context.Context, in io.Reader, on target, m dyn
 	if err != nil {
 		return err
 	}
-	return await(on.client.WaitStreaming)
+	return await(func() error { return on.object.WaitStreaming(ctx) })
 }
 
 // callOnce makes a call, and prints its results.
 func (x *caller) callOnce(whole context.Context, on target, m dynamic.Method, params string) error {
 	ctx, cancel := x.bounded(whole)
 	defer cancel()
-	c, err := x.send(ctx, on, m, params, false)
+	c, err := x.send(ctx, on, m, params, nil, false)
 	if err != nil {
 		return err
 	}
 	defer c.release()
-	return x.finish(whole, []sentCall{c}, true)
+	return x.finish(whole, []*dynamicCall{c}, true)
 }

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A catalog has the schemas of the objects that a command uses: those in the file of --schema, and those that the vats of the objects tell.
@@ -23,7 +23,7 @@ type catalog struct {
 
 	mu      sync.Mutex // guards what follows, and the output of the command, because callbacks also print
 	schemas dynamic.Schemas
-	objects []vatnet.Described // whose vats can be asked for schemas; borrowed
+	objects []ref.Ref // whose vats can be asked for schemas; borrowed
 }
 
 // readFile reads the file of --schema, if there is one.
@@ -45,14 +45,14 @@ func (c *catalog) readFile() error {
 
 // identify returns the interfaces of an object, from its vat or else from --schema. Proxies accept any call, and report no
 // interfaces.
-func (c *catalog) identify(ctx context.Context, object capnp.Client) ([]types.Branded, error) {
+func (c *catalog) identify(ctx context.Context, object ref.Ref) ([]types.Branded, error) {
 	told, err := c.interfacesOf(ctx, object)
 	if err != nil && !capnp.IsUnimplemented(err) {
 		return nil, plain(err)
 	}
 	if err == nil {
 		c.mu.Lock()
-		c.objects = append(c.objects, vatnet.Described(object))
+		c.objects = append(c.objects, object)
 		c.mu.Unlock()
 	}
 	switch {
@@ -83,30 +83,32 @@ func (c *catalog) lock(ctx context.Context) (schemas *dynamic.Schemas, unlock fu
 	return &c.schemas, func() { cancel(); c.mu.Unlock() }
 }
 
+var (
+	interfacesMethod = vatnet.Described_Methods(nil, nil)[0].Method
+	schemaMethod     = vatnet.Described_Methods(nil, nil)[1].Method
+)
+
 // interfacesOf asks the vat of an object for the interfaces of the object.
-func (c *catalog) interfacesOf(ctx context.Context, object capnp.Client) (all []uint64, err error) {
+func (c *catalog) interfacesOf(ctx context.Context, object ref.Ref) (all []uint64, err error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
-	answer, release := vatnet.Described(object).Interfaces(ctx, nil)
-	defer release()
-	res, err := answer.Struct()
-	if err != nil {
+	call := ref.Begin(ctx, object, &interfacesMethod, capnp.ObjectSize{}, 0)
+	defer call.End()
+	results := call.Wait()
+	if err := results.Err(); err != nil {
 		return nil, err
 	}
-	ids, err := res.Ids()
+	ids, err := vatnet.Described_interfaces_Results(results.Raw()).Ids()
 	for i := range ids.Len() {
 		all = append(all, ids.At(i))
 	}
 	return all, err
 }
 
-func fetch(ctx context.Context, from vatnet.Described, id uint64) ([]byte, error) {
-	answer, release := from.Schema(ctx, func(p vatnet.Described_schema_Params) error { p.SetId(id); return nil })
-	defer release()
-	res, err := answer.Struct()
-	if err != nil {
-		return nil, plain(err)
-	}
-	request, err := res.Request()
-	return bytes.Clone(request), err
+func fetch(ctx context.Context, from ref.Ref, id uint64) ([]byte, error) {
+	call := ref.Begin(ctx, from, &schemaMethod, capnp.ObjectSize{DataSize: 8}, 0)
+	vatnet.Described_schema_Params(call.Params().Raw()).SetId(id)
+	defer call.End()
+	results := call.Wait()
+	return results.Data(0), plain(results.Err())
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/base/vatnet"
+	"github.com/vatwork/vatwork/vat/kernel"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A described is an object that has an empty schema for each id.
@@ -24,7 +26,9 @@ func (described) Schema(ctx context.Context, call vatnet.Described_schema) error
 func TestCatalogLock(t *testing.T) {
 	object := vatnet.Described_ServerToClient(described{})
 	defer object.Release()
-	c := &catalog{query: &query{timeout: time.Hour}, objects: []vatnet.Described{object}}
+	x, release := kernel.Borrow(object)
+	defer release()
+	c := &catalog{query: &query{timeout: time.Hour}, objects: []ref.Ref{x}}
 	schemas, unlock := c.lock(t.Context())
 	if _, err := schemas.Fetch(1); err != nil || c.mu.TryLock() {
 		t.Fatalf("the schemas are not locked, or cannot be fetched: %v", err)

@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A shownEntry is an entry in the output of "vatnode saved show".
@@ -22,7 +22,7 @@ type shownEntry struct {
 }
 
 // showEntries returns an object's entries, with the keys and values of its collections decoded.
-func (x *inspector) showEntries(ctx context.Context, object capnp.Client, found storeapi.Inspected) []shownEntry {
+func (x *inspector) showEntries(ctx context.Context, object ref.Ref, found storeapi.Inspected) []shownEntry {
 	all, structs := []shownEntry{}, map[indexapi.Collection]schema.Node{}
 	for _, e := range found.Entries {
 		shown := shownEntry{Damaged: e.IsDamaged}
@@ -59,7 +59,7 @@ func (x *inspector) showEntries(ctx context.Context, object capnp.Client, found 
 }
 
 // valueType returns the struct of a collection's values.
-func (x *inspector) valueType(ctx context.Context, object capnp.Client, found storeapi.Inspected, name indexapi.Collection) (schema.Node, error) {
+func (x *inspector) valueType(ctx context.Context, object ref.Ref, found storeapi.Inspected, name indexapi.Collection) (schema.Node, error) {
 	for _, c := range found.Collections {
 		if c.Name != string(name) {
 			continue

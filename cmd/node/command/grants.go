@@ -7,18 +7,17 @@ import (
 	"fmt"
 	"strconv"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // listGrants is "vatnode saved list" for a durable object.
 func (x *inspector) listGrants(ctx context.Context) error {
 	all := []savedReference{} // so that JSON has an empty list, not null
 	var after []byte
-	err := x.atOwner(ctx, func(host storeapi.Host, _ capnp.Client) error {
+	err := x.atOwner(ctx, func(host storeapi.Host, _ ref.Ref) error {
 		for {
 			page, next, err := host.ListGrants(ctx, x.kind, x.key, after)
 			if err != nil {
@@ -50,7 +49,7 @@ func (x *inspector) listGrants(ctx context.Context) error {
 func (x *inspector) revokeGrant(ctx context.Context, id string) error {
 	x.announceStore(ctx)
 	found := false
-	err := x.atOwner(ctx, func(host storeapi.Host, _ capnp.Client) error {
+	err := x.atOwner(ctx, func(host storeapi.Host, _ ref.Ref) error {
 		isFound, err := host.RevokeGrant(ctx, x.kind, x.key, []byte(id))
 		if unquoted, notQuoted := strconv.Unquote(id); err == nil && !isFound && notQuoted == nil {
 			isFound, err = host.RevokeGrant(ctx, x.kind, x.key, []byte(unquoted))
@@ -67,7 +66,7 @@ func (q *query) revokeGrantLink(ctx context.Context, link string) error {
 		return err
 	}
 	q.announceStore(ctx)
-	c, refusal := saved.Restore[capnp.Client](ctx, q, link)
+	c, refusal := saved.Restore[ref.Ref](ctx, q, link)
 	c.Release()
 	err := vat.Retry(ctx, func() error { return saved.RevokeLink(ctx, q, link) })
 	return q.confirmRevoked(orMissing(!errors.Is(refusal, saved.Gone), err, &notFound{"the grant was already revoked, or has expired"}))

@@ -7,19 +7,18 @@ import (
 	"strings"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // lookupKey returns the object by key that a name such as room/plans stands for. The caller must release it. unpublished says that
 // nothing is published under the name, and is returned if the name has no key.
-func (q *query) lookupKey(ctx context.Context, name string, unpublished error) (c capnp.Client, err error) {
+func (q *query) lookupKey(ctx context.Context, name string, unpublished error) (c ref.Ref, err error) {
 	kind, key, isKey := strings.Cut(name, "/")
 	if !isKey {
 		return c, unpublished
@@ -28,7 +27,7 @@ func (q *query) lookupKey(ctx context.Context, name string, unpublished error) (
 		return c, fmt.Errorf("%v, and %w", q.noKind(ctx, kind), unpublished)
 	}
 	err = vat.Retry(ctx, func() (err error) { // The object may be moving to another node.
-		c, err = saved.Lookup[capnp.Client](ctx, q, kind, key)
+		c, err = saved.Lookup[ref.Ref](ctx, q, kind, key)
 		return err
 	})
 	return c, plain(err)

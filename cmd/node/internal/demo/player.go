@@ -174,17 +174,8 @@ func (p *player) start(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, network.Close())
 	}
-	var bootstrap capnp.Client // Alice has none.
-	switch p.Name {
-	case bobName:
-		var api partyapi.BobAPI
-		p.bob, api = threeparty.NewBob(p.called)
-		bootstrap = capnp.Client(api)
-	case carolName:
-		bootstrap = capnp.Client(threeparty.NewCarol(p.called))
-	}
 	p.vat, err = vat.New(vat.Config{
-		Network: network, Directory: p.member, Bootstrap: bootstrap, Logger: log, Tap: p.tap, EarlyReturn: threeparty.EarlyReturns(),
+		Network: network, Directory: p.member, Bootstrap: p.bootstrap(), Logger: log, Tap: p.tap, EarlyReturn: threeparty.EarlyReturns(),
 	})
 	if err != nil {
 		return errors.Join(err, p.member.Close(), network.Close())
