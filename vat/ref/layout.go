@@ -61,15 +61,15 @@ func (l *Layout) hasPointer(s *capnp.Struct, i int) bool {
 	return l.alwaysHas(i)
 }
 
-// mayHaveOthers reports whether s has a value outside of the parts that are always used. It runs for each struct that is read.
-func (l *Layout) mayHaveOthers(s *capnp.Struct) bool {
-	size := s.Size()
+// mayHaveOthers reports whether r's struct has a value outside of the parts that are always used. It runs for each struct that is read.
+func (l *Layout) mayHaveOthers(r *Reader) bool {
+	size := r.s.Size()
 	for i := range int(size.DataSize / wordLength) {
 		free := ^uint64(0)
 		if i < len(l.Data) {
 			free = ^l.Data[i]
 		}
-		if free != 0 && s.Uint64(capnp.DataOffset(i*wordLength))&free != 0 {
+		if free != 0 && r.cursor.uint64(r.s, uint32(i*wordLength))&free != 0 {
 			return true
 		}
 	}
@@ -77,7 +77,7 @@ func (l *Layout) mayHaveOthers(s *capnp.Struct) bool {
 		return false
 	}
 	for i := range size.PointerCount {
-		if !l.alwaysHas(int(i)) && s.HasPtr(i) {
+		if !l.alwaysHas(int(i)) && r.raw().HasPtr(i) {
 			return true
 		}
 	}

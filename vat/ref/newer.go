@@ -81,14 +81,15 @@ func larger(x, y capnp.ObjectSize) capnp.ObjectSize {
 
 // Newer returns the values in the struct that l doesn't cover.
 func (r *Reader) Newer(l *Layout) Newer {
-	if l.mayHaveOthers(&r.s) {
+	if l.mayHaveOthers(r) {
 		return r.copyNewer(l)
 	}
 	return ""
 }
 
 func (r *Reader) copyNewer(l *Layout) Newer {
-	words, pointers := l.extentOfOthers(&r.s)
+	s := r.raw()
+	words, pointers := l.extentOfOthers(s)
 	if words+pointers == 0 {
 		return ""
 	}
@@ -102,9 +103,9 @@ func (r *Reader) copyNewer(l *Layout) Newer {
 	b := le.AppendUint64(make([]byte, 0, 128), l.ID)
 	b = le.AppendUint16(le.AppendUint16(b, uint16(words)), uint16(pointers))
 	for i := range words {
-		b = le.AppendUint64(b, l.otherBits(&r.s, i))
+		b = le.AppendUint64(b, l.otherBits(s, i))
 	}
-	b = l.appendMembers(b, &r.s)
+	b = l.appendMembers(b, s)
 	var segment []byte
 	if pointers > 0 {
 		content, root, err := wire.NewContent(capnp.ObjectSize{PointerCount: uint16(pointers)})
@@ -113,7 +114,7 @@ func (r *Reader) copyNewer(l *Layout) Newer {
 		}
 		defer content.Release()
 		for i := range pointers {
-			if !l.hasPointer(&r.s, i) && copyPointer(root, r.s, i) != nil {
+			if !l.hasPointer(s, i) && copyPointer(root, *s, i) != nil {
 				return newerDamaged
 			}
 		}
@@ -145,6 +146,7 @@ func (w Writer) SetNewer(l *Layout, n Newer) {
 	if !w.s.IsValid() || w.t.Err != nil {
 		return
 	}
+	w.s = *w.raw()
 	data, segment, err := w.splitNewer(l, n)
 	switch {
 	case err == nil:

@@ -54,8 +54,11 @@ func (x *chapter) WriteCapnp(w Writer) {
 var book = chapter{
 	Number: 1, Title: "7 bytes", Lines: []string{"8 bytes.", "", "a\x00b"}, Picture: []byte{1, 2, 3},
 	Preface:  &chapter{Title: "preface", Lines: []string{}, Picture: []byte{}},
-	Sections: []chapter{{Title: "one", Lines: []string{"x"}}, {}, {Number: 3, Title: "three", Sections: []chapter{{Title: "deep"}}}},
+	Sections: []chapter{{Title: "one", Lines: []string{"x"}}, {}, {Number: 3, Title: "three", Sections: longPart}},
 }
+
+// longPart is long enough for a cursor.
+var longPart = []chapter{{Title: "deep"}, {Number: 1, Lines: []string{"line"}}, {Number: 2, Title: "two"}, longList - 1: {Picture: []byte{7}}}
 
 // writeInPlace writes x as a call does, in memory that has held other bytes.
 func writeInPlace(t testing.TB, x *chapter) []byte {
@@ -94,7 +97,7 @@ func compareReaders(t *testing.T, first, second []byte) (chapter, error) {
 		if err != nil {
 			return x, err
 		}
-		r := Reader{root.Struct(), new(engine.Table), at}
+		r := Reader{s: root.Struct(), t: new(engine.Table), at: at}
 		x.ReadCapnp(r)
 		return x, r.Err()
 	}
@@ -154,7 +157,7 @@ func TestTextsAreReadInPlace(t *testing.T) {
 	msg := &capnp.Message{Arena: capnp.SingleSegment(writeInPlace(t, &want)), TraverseLimit: 500}
 	root, _ := msg.Root()
 	var got chapter
-	r := Reader{root.Struct(), new(engine.Table), wire.Root}
+	r := Reader{s: root.Struct(), t: new(engine.Table), at: wire.Root}
 	if got.ReadCapnp(r); r.Err() != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("read %.50v, %v", got, r.Err())
 	}

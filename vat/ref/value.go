@@ -8,7 +8,7 @@ import (
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
-// A Struct is a pointer to a struct that vatgen has generated.
+// A Struct is a pointer to a struct that vatgen has generated. Its methods must not keep their Reader or Writer after they return.
 type Struct interface {
 	// CapnpSize returns the size of the struct in a message.
 	CapnpSize() capnp.ObjectSize
@@ -36,7 +36,7 @@ func Set[T any](w Writer, i uint16, v T) {
 }
 
 // setValue sets pointer i to a copy of the variable that v points to.
-func (w Writer) setValue(i uint16, v any) {
+func (w *Writer) setValue(i uint16, v any) {
 	if w.s.IsValid() {
 		start := w.beginNested()
 		w.setPtr(i, w.put(v))
@@ -56,7 +56,7 @@ func Equal[T any](x, y T) bool {
 }
 
 // get sets the variable that v points to.
-func (r Reader) get(p capnp.Ptr, v any) {
+func (r *Reader) get(p capnp.Ptr, v any) {
 	switch v := v.(type) {
 	case *string:
 		*v = r.text(p)
@@ -78,7 +78,7 @@ func (r Reader) get(p capnp.Ptr, v any) {
 }
 
 // put returns a pointer to a copy of the variable that v points to, or null for a zero value.
-func (w Writer) put(v any) capnp.Ptr {
+func (w *Writer) put(v any) capnp.Ptr {
 	if !w.s.IsValid() {
 		return capnp.Ptr{}
 	}
