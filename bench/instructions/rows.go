@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,7 @@ var rows = []row{
 	{"local call", 4000, func(ctx context.Context, w *world, n int) error { return call(ctx, local(w), n) }},
 	{"local message", 20_000, func(ctx context.Context, w *world, n int) error { return send(ctx, local(w), n) }},
 	{"local message with text", 20_000, sendText},
+	{"local call with 1,000 structs", 200, callWithList},
 	{"nested call with a deadline", 4000, nestedCall},
 	{"ring hop", 6000, ring},
 	{"topic delivery", 4000, topic((*vat.Topic[uint32]).Subscribe)},
@@ -87,6 +89,13 @@ func sendText(ctx context.Context, w *world, n int) error {
 	line, oneWay := strings.Repeat("x", 40), vat.OneWay(ctx)
 	x := must(vat.Spawn[wire.Log](w.start(nil), wire.LogMethods, func() wire.LogServer { return new(counter) }))
 	return errors.Join(repeat(n, func() error { return x.Write(oneWay, line) }), expect(ctx, wire.Counter(x), n*len(line)))
+}
+
+// callWithList makes calls with 1,000 structs of two numbers and a short text.
+func callWithList(ctx context.Context, w *world, n int) error {
+	items := slices.Repeat([]wire.Item{{ID: 1, Price: 1.5, Name: "an item"}}, 1000)
+	x := must(vat.Spawn[wire.Basket](w.start(nil), wire.BasketMethods, func() wire.BasketServer { return new(counter) }))
+	return errors.Join(repeat(n, func() error { return x.Put(ctx, items) }), expect(ctx, wire.Counter(x), n*len(items)))
 }
 
 // nestedCall calls an actor whose method calls another, under one deadline. An operation is both calls.

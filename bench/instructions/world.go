@@ -75,6 +75,11 @@ func (c *counter) Write(_ context.Context, line string) error {
 	return nil
 }
 
+func (c *counter) Put(_ context.Context, items []wire.Item) error {
+	c.total += uint32(len(items))
+	return nil
+}
+
 // A middleman answers Total with an ordinary call to next.
 type middleman struct{ counter }
 

@@ -77,6 +77,17 @@ interface Log extends(Counter) {
   # Adds the length of line to the total.
 }
 
+struct Item {
+  id @0 :UInt64;
+  price @1 :Float64;
+  name @2 :Text;
+}
+
+interface Basket extends(Counter) {
+  put @0 (items :List(Item)) -> ();
+  # Adds the number of items to the total.
+}
+
 interface Counters {
   spawn @0 () -> (counter :Counter);
 }
