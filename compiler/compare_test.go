@@ -21,7 +21,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 	"capnproto.org/go/capnp/v3/std/capnp/stream"
 
-	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
-	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
@@ -58,9 +58,10 @@ type Result struct {
 	Paths map[uint64]string
 }
 
-// Compile compiles schema files. A file that begins with a slash and doesn't exist is looked up like an import.
+// Compile compiles schema files of up to 8 MiB each. A file that begins with a slash and doesn't exist is looked up like an import.
 //
-// If the schemas have mistakes, the error is a [syntax.Errors]. Of an imported file, only the syntax and the declarations in use are checked.
+// If the schemas have mistakes, the error lists each with its file, line and column. Of an imported file, only the syntax and the
+// declarations in use are checked.
 func (cfg Config) Compile(files ...string) (_ *Result, err error) {
 	defer types.Recover(&err)
 	c := &compilation{Config: cfg, byPath: map[string]*file{}, imported: map[place]*file{}, embedded: map[place]string{}, byID: map[uint64]*node{},

@@ -3,8 +3,6 @@
 //
 //	result, err := compiler.Config{Imports: []string{"schemas"}}.Compile("schemas/shop.capnp")
 //
-// Package [github.com/vatwork/vatwork/compiler/syntax] parses and formats individual files.
-//
 // # Standard files
 //
 // These imports are built in:
@@ -39,7 +37,7 @@ package compiler
 // The files of this package:
 //
 //	compile.go       the API, the limits, and which declarations a request has
-//	files.go         finds and reads files
+//	files.go         finds and reads files, which package internal/base/schema/syntax parses
 //	node.go          declarations, with their names and ids
 //	resolve.go       what a name stands for
 //	ref.go           types, and the arguments of generic ones

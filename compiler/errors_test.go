@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/vatwork/vatwork/compiler/syntax"
 	"github.com/vatwork/vatwork/internal/base/osutil"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 

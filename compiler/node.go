@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/compiler/internal/layout"
-	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 )
 
 // Kinds of nodes that are no declarations in a file.

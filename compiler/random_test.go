@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )

@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
-	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 

@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/vatwork/vatwork/compiler/internal/layout"
-	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 )
 
 // noTag is the discriminant of a field that is in no union.

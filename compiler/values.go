@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 

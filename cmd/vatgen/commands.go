@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vatwork/vatwork/compiler"
-	"github.com/vatwork/vatwork/compiler/syntax"
 	"github.com/vatwork/vatwork/internal/base/osutil"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 )
 
 // commands are the words that can follow "vatgen".

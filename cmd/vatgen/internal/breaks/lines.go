@@ -3,7 +3,7 @@ package breaks
 import (
 	"strings"
 
-	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 )
 
 // linesOf returns the lines of the declarations in a schema, by names such as Shop.buy.

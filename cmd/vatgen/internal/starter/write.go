@@ -17,7 +17,7 @@ import (
 	"golang.org/x/mod/module"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
-	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/base/schema/syntax"
 )
 
 // A Program is the name of an example that can be written. Each has one schema, counter.capnp.
