@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/base/epochfile"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/townapi"
 	"github.com/vatwork/vatwork/transport"
@@ -70,7 +71,7 @@ func serve(text string) error {
 	if err != nil {
 		return err
 	}
-	epoch, err := transport.NextEpoch(filepath.Join(o.Folder, o.Name+".epoch"))
+	epoch, err := epochfile.Next(filepath.Join(o.Folder, o.Name+".epoch"))
 	if err != nil {
 		return err
 	}

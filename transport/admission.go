@@ -8,6 +8,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
+	"github.com/vatwork/vatwork/internal/base/admitctx"
+	"github.com/vatwork/vatwork/internal/base/clientmark"
 	"github.com/vatwork/vatwork/internal/base/errcode"
 )
 
@@ -86,4 +88,19 @@ func setCode(abort rpc.Exception, cause error) error {
 	}
 	details.At(0).SetDetailId(id)
 	return details.At(0).SetData(data)
+}
+
+// forAdmit returns the context in which Config.Admit decides about an accepted connection. If the peer has shown a ticket, it makes
+// the connection a guest.
+func forAdmit(ctx context.Context, conn *streamConn) context.Context {
+	conn.accepted = admitctx.Conn{Closer: conn, IsIntroduced: conn.peer.introduced}
+	ctx = admitctx.WithConn(ctx, &conn.accepted)
+	if conn.peer.dialsOnly {
+		ctx = clientmark.WithDialsOnly(ctx)
+	}
+	if conn.peer.ticket != "" {
+		admitctx.AsGuest(ctx).Ticket = []byte(conn.peer.ticket)
+		conn.peer.ticket = "" // Hellos get into traces.
+	}
+	return ctx
 }

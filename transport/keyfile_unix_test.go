@@ -10,8 +10,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/vatwork/vatwork/internal/base/osutil"
 )
 
 // Another user could have made the link. It may lead to a key that they know, or to another key of this user.
@@ -120,16 +118,5 @@ func TestLoadIdentityRefusesPipes(t *testing.T) {
 	var bad *KeyFileError
 	if _, err := LoadIdentity(pipe); !errors.As(err, &bad) {
 		t.Errorf("a named pipe: %v, want *KeyFileError", err)
-	}
-}
-
-// TestEpochPipe puts a named pipe in place of the epoch file. NextEpoch must not wait for a writer.
-func TestEpochPipe(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "epoch")
-	if err := syscall.Mkfifo(path, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if epoch, err := NextEpoch(path); epoch != 0 || !errors.Is(err, osutil.ErrIrregular) {
-		t.Errorf("NextEpoch() = %d, %v, want %v", epoch, err, osutil.ErrIrregular)
 	}
 }

@@ -7,15 +7,15 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/base/epochfile"
 	"github.com/vatwork/vatwork/internal/base/osutil"
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/transport"
 )
 
 // checkForeign refuses a directory in which a node's first start would overwrite another program's file. After that start,
 // damage to these files must not keep the node from running. The node's other files are parsed before they are written.
 func checkForeign(folder string) error {
-	if epoch, _ := transport.LastEpoch(filepath.Join(folder, epochName)); epoch > 0 {
+	if epoch, _ := epochfile.Last(filepath.Join(folder, epochName)); epoch > 0 {
 		return nil
 	}
 	for _, name := range []string{lockName, contactsName, ownersName} {

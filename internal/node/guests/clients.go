@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/vatwork/vatwork/internal/base/admitctx"
 	"github.com/vatwork/vatwork/internal/base/budget"
 	"github.com/vatwork/vatwork/transport"
 )
@@ -16,7 +17,7 @@ const newMembers = 32
 // AdmitClient gives a place to a client of PublishFor, or says that there is none. ctx is the context of
 // transport.Config.Admit, and members the size of the cluster.
 func (d *Door) AdmitClient(ctx context.Context, peer transport.VatID, members int) error {
-	guest := transport.AsGuest(ctx)
+	guest := admitctx.AsGuest(ctx)
 	if guest == nil { // The node is dialing.
 		return nil
 	}
@@ -49,7 +50,7 @@ func (d *Door) checkReserve() error {
 }
 
 // beginStay returns a context that is canceled when the connection closes or its peer joins the cluster.
-func (d *Door) beginStay(peer transport.VatID, guest *transport.Guest) context.Context {
+func (d *Door) beginStay(peer transport.VatID, guest *admitctx.Guest) context.Context {
 	stay, end := context.WithCancel(guest.Connected)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -68,7 +69,7 @@ func (d *Door) beginStay(peer transport.VatID, guest *transport.Guest) context.C
 }
 
 // shareMemory makes a guest's memory count together with that of its group, until the guest joins the cluster.
-func shareMemory(stay context.Context, guest *transport.Guest, group *budget.Group) {
+func shareMemory(stay context.Context, guest *admitctx.Guest, group *budget.Group) {
 	part := group.Part()
 	guest.Group = part
 	context.AfterFunc(stay, func() {

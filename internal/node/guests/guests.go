@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/base/admitctx"
 	"github.com/vatwork/vatwork/internal/base/budget"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/kernel"
@@ -121,7 +122,7 @@ func (d *Door) Store(n Node, name string) Store {
 var ErrNoStore = errors.New("this node does not have the store of the saved reference at the moment")
 
 // Admit returns nil if guest may come in. It then closes the connection when the invitation has ended.
-func (d *Door) Admit(ctx context.Context, in Cluster, peer transport.VatID, guest *transport.Guest) (err error) {
+func (d *Door) Admit(ctx context.Context, in Cluster, peer transport.VatID, guest *admitctx.Guest) (err error) {
 	name, proof, _ := strings.Cut(string(guest.Ticket), " ")
 	stay := d.beginStay(peer, guest)
 	var invitation Invitation

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/base/admitctx"
 	"github.com/vatwork/vatwork/internal/base/clientmark"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/kernel"
@@ -35,7 +36,7 @@ func (d *Door) AwaitIntroduction(ctx context.Context, peer transport.VatID, isMe
 	host := d.host
 	d.mu.Unlock()
 	// A peer that claims nothing and listens may be a new member, which must not become a guest.
-	claims := transport.ClaimsIntroduction(ctx)
+	claims := admitctx.ClaimsIntroduction(ctx)
 	if host == nil || !claims && !clientmark.DialsOnly(ctx) {
 		return false
 	}
@@ -57,7 +58,7 @@ func (d *Door) AwaitIntroduction(ctx context.Context, peer transport.VatID, isMe
 // AdmitIntroduced gives a place to a peer for which AwaitIntroduction has returned true, or says that there is none.
 // The connection keeps the place until it closes, or until Joined.
 func (d *Door) AdmitIntroduced(ctx context.Context, peer transport.VatID) error {
-	guest := transport.AsGuest(ctx)
+	guest := admitctx.AsGuest(ctx)
 	memory, err := d.enter(introducedGroup, partOfIntroduced, "by introduction")
 	if err != nil {
 		return err

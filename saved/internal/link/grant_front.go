@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/base/admitctx"
 	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/follow"
@@ -43,7 +44,7 @@ func (f front) Invite(ctx context.Context, peer transport.VatID, proof string) (
 		return none, RefusedForNow(err)
 	}
 	defer object.Release()
-	until, end := context.WithCancel(transport.GuestOf(ctx).Connected)
+	until, end := context.WithCancel(admitctx.GuestOf(ctx).Connected)
 	ended := vat.Watch(until, f.node.Vat(), object)
 	go func() {
 		defer end()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	capnpgo "github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/base/admitctx"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -49,7 +50,7 @@ func TestHostRefuses(t *testing.T) {
 	var all guests
 	carol := start("carol", func(ctx context.Context, peer transport.VatID) error {
 		if peer == k["alice"].ID() {
-			if transport.AsGuest(ctx) != nil { // Otherwise Carol asks whether she may dial, to answer a forwarded call.
+			if admitctx.AsGuest(ctx) != nil { // Otherwise Carol asks whether she may dial, to answer a forwarded call.
 				<-sent
 				refused <- struct{}{}
 			}

@@ -1,4 +1,4 @@
-package transport
+package epochfile
 
 import (
 	"math"
@@ -9,11 +9,11 @@ import (
 	"testing"
 )
 
-func TestNextEpochGrows(t *testing.T) {
+func TestNextGrows(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "epoch")
 	last := uint64(0)
 	for range 3 {
-		next, err := NextEpoch(path)
+		next, err := Next(path)
 		if err != nil || next <= last {
 			t.Fatalf("after %d: %d, %v", last, next, err)
 		}
@@ -24,26 +24,26 @@ func TestNextEpochGrows(t *testing.T) {
 	if err := os.WriteFile(path, []byte(strconv.FormatUint(last, 10)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if next, err := NextEpoch(path); err != nil || next != last+1 {
+	if next, err := Next(path); err != nil || next != last+1 {
 		t.Errorf("got %d, %v, want %d", next, err, last+1)
 	}
-	if names := must(os.ReadDir(filepath.Dir(path))); len(names) != 1 {
+	if names, _ := os.ReadDir(filepath.Dir(path)); len(names) != 1 {
 		t.Errorf("left behind: %v", names)
 	}
 }
 
-func TestNextEpochRefuses(t *testing.T) {
+func TestNextRefuses(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "epoch")
 	if err := os.WriteFile(path, []byte("soon"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := NextEpoch(path); err == nil || !strings.Contains(err.Error(), path) {
+	if _, err := Next(path); err == nil || !strings.Contains(err.Error(), path) {
 		t.Errorf("got %v", err)
 	}
-	if got := must(os.ReadFile(path)); string(got) != "soon" {
+	if got, _ := os.ReadFile(path); string(got) != "soon" {
 		t.Errorf("the file holds %q", got)
 	}
-	if _, err := NextEpoch(filepath.Join(path, "epoch")); err == nil {
+	if _, err := Next(filepath.Join(path, "epoch")); err == nil {
 		t.Error("no error where there is no folder")
 	}
 }
