@@ -91,19 +91,20 @@ func TestTextsAreWrittenLikeGoCapnp(t *testing.T) {
 
 // compareReaders reads a message of two segments both ways, and returns the result.
 func compareReaders(t *testing.T, first, second []byte) (chapter, error) {
-	read := func(at wire.Place) (x chapter, err error) {
+	read := func(at wire.Place) (x chapter, isSpent bool, err error) {
 		msg := &capnp.Message{Arena: capnp.MultiSegment([][]byte{first[:len(first)&^7], second[:len(second)&^7]}), DepthLimit: 1000}
 		root, err := msg.Root()
 		if err != nil {
-			return x, err
+			return x, false, err
 		}
 		r := Reader{s: root.Struct(), t: new(engine.Table), at: at}
 		x.ReadCapnp(r)
-		return x, r.Err()
+		_, again := msg.Root() // An earlier error hides that of the traversal limit.
+		return x, strings.Contains(fmt.Sprint(r.Err(), again), "limit reached"), r.Err()
 	}
-	want, wantErr := read(0)
-	got, err := read(wire.Root)
-	if wantErr != nil && strings.Contains(wantErr.Error(), "limit reached") { // Texts that are read in place don't count.
+	want, isSpent, wantErr := read(0)
+	got, _, err := read(wire.Root)
+	if isSpent { // Texts that are read in place don't count.
 		return got, err
 	}
 	if fmt.Sprint(err) != fmt.Sprint(wantErr) || !reflect.DeepEqual(got, want) {
