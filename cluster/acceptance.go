@@ -66,8 +66,8 @@ func (n *Node) noteAcceptance(peers []*memberlist.Node, now time.Time) (own *ann
 	return nil
 }
 
-// Accepted returns nil if other members accept this node, or if none answers. If another vat holds its name, the error wraps
-// a *[Refusal]. It also fails for a new node whose seeds have other gossip keys or another cluster name. The node keeps trying.
+// Accepted returns nil if other members accept this node, or if none answers. It fails if another vat holds its
+// name, and for a new node whose seeds have other gossip keys or another cluster name. The node keeps trying.
 func (n *Node) Accepted() error {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -86,7 +86,7 @@ func (n *Node) hasLostName() bool {
 }
 
 // notAccepted is the error of a node whose announcement other members refuse.
-type notAccepted struct{ cause *Refusal }
+type notAccepted struct{ cause *refusalError }
 
 func (e *notAccepted) Error() string {
 	return "cluster: the other members do not accept this node: " + e.cause.Detail
@@ -109,7 +109,7 @@ func (n *Node) refusalLocked() error {
 		detail = fmt.Sprintf("they reserve the name %s for vat %s at %s, which has ended or cannot be reached, for up to %v",
 			n.name, other.id.Short(), other.gossip, NameHold)
 	}
-	return &notAccepted{&Refusal{Cause: NameTaken, Name: n.name, ID: n.id, Detail: detail}}
+	return &notAccepted{&refusalError{Cause: causeNameTaken, Name: n.name, ID: n.id, Detail: detail}}
 }
 
 // checkAcceptance reports whether this node is in doubt: the last member has listed another vat by the node's

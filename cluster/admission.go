@@ -14,9 +14,9 @@ import (
 	"github.com/vatwork/vatwork/transport"
 )
 
-// AdmissionPatience is how long Admit waits for an unknown vat by default. A new member may connect before this node
+// admissionPatience is how long Admit waits for an unknown vat by default. A new member may connect before this node
 // learns of it. Meanwhile, the node queries other members.
-const AdmissionPatience = 5 * time.Second
+const admissionPatience = 5 * time.Second
 
 // ErrNotAdmitted is returned by Admit for a vat that is neither a member nor on the allowlist.
 var ErrNotAdmitted = errors.New("cluster: neither a member of this vat's cluster nor on its list of allowed keys: " +
@@ -33,7 +33,7 @@ var ErrExpelled = errors.New("cluster: the vat was expelled from this cluster")
 // A member is admitted until it closes, so that it can finish its calls after it has left. It remains admitted
 // for [NameHold], so that it can refute a false report of its failure. All methods are safe for concurrent use.
 type Admission struct {
-	// Patience, if nonzero, overrides AdmissionPatience. Set it before the first connection.
+	// Patience is how long Admit waits for an unknown vat; 0 means five seconds. Set it before the first connection.
 	Patience time.Duration
 
 	refused atomic.Uint64
@@ -86,7 +86,7 @@ func (a *Admission) notifyLocked() {
 }
 
 // Admit returns nil as soon as peer is a known member or on the allowlist. It returns an error wrapping ErrNotAdmitted
-// if peer is still unknown after [AdmissionPatience] or when ctx is done. It doesn't wait for a peer with no listen
+// if peer is still unknown after Patience or when ctx is done. It doesn't wait for a peer with no listen
 // address, because members listen.
 //
 // An expelled vat is refused immediately, even if it is on the allowlist.
@@ -96,7 +96,7 @@ func (a *Admission) Admit(ctx context.Context, peer transport.VatID) (err error)
 			a.refused.Add(1)
 		}
 	}()
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(a.Patience, AdmissionPatience))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(a.Patience, admissionPatience))
 	defer cancel()
 	again := time.NewTicker(askEvery)
 	for {

@@ -80,7 +80,7 @@ func TestAdmissionKnowsAddress(t *testing.T) {
 	check("after bob has left", false)
 }
 
-// TestAdmissionWaits admits an unknown vat when the gossip or the list has it, and refuses it after AdmissionPatience.
+// TestAdmissionWaits admits an unknown vat when the gossip or the list has it, and refuses it after admissionPatience.
 func TestAdmissionWaits(t *testing.T) {
 	bob := newTestIdentity("bob")
 	for _, tt := range []struct {
@@ -113,7 +113,7 @@ func TestAdmissionWaits(t *testing.T) {
 				}
 				err := <-decided
 				if took := time.Since(began); tt.news != nil && (err != nil || took != 2*time.Second) ||
-					tt.news == nil && (!errors.Is(err, ErrNotAdmitted) || took != AdmissionPatience) {
+					tt.news == nil && (!errors.Is(err, ErrNotAdmitted) || took != admissionPatience) {
 					t.Errorf("%v after %v", err, took)
 				}
 			})

@@ -102,7 +102,7 @@ func (n *Node) meetNamesake(peer *memberlist.Node) {
 	now := time.Now()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.refused[NameTaken]++
+	n.refused[causeNameTaken]++
 	self := n.dir.names[n.name]
 	n.dir.claim(self, a, now)
 	n.examineSoon(self, now)

@@ -115,9 +115,9 @@ func TestStrangerClaims(t *testing.T) {
 				Name: "bob", Addr: gossip.Addr().AsSlice(), Port: gossip.Port(), Meta: mallory.says("bob", gossip, 1).encode(),
 			}
 			for range 10 {
-				var refusal *Refusal
-				if err := alice.admit(peer); !errors.As(err, &refusal) || refusal.Cause != NameTaken {
-					t.Errorf("admit(mallory as bob at %s) = %v, want %v", at, err, NameTaken)
+				var refusal *refusalError
+				if err := alice.admit(peer); !errors.As(err, &refusal) || refusal.Cause != causeNameTaken {
+					t.Errorf("admit(mallory as bob at %s) = %v, want %v", at, err, causeNameTaken)
 				}
 				time.Sleep(examinePause)
 			}
@@ -142,7 +142,7 @@ func TestPartitionedKeepsName(t *testing.T) {
 		alice.sees("failed " + string(bob.id))
 		heir := startAs(t, "heir", "bob", "127.0.0.1:0", carol.GossipAddr())
 		time.Sleep(NameHold / 3)
-		var refusal *Refusal
+		var refusal *refusalError
 		if err := heir.Accepted(); !errors.As(err, &refusal) || !strings.Contains(err.Error(), bob.id.Short()) {
 			t.Errorf("Accepted() while bob is cut off = %v, want a refusal that names him", err)
 		}

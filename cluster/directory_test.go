@@ -48,7 +48,7 @@ func (s *scene) check() {
 // refused checks that the directory refuses a for the cause want.
 func (s *scene) refused(a *announcement, want Cause) {
 	s.Helper()
-	var refusal *Refusal
+	var refusal *refusalError
 	if err := s.dir.admit(a, s.now); !errors.As(err, &refusal) || refusal.Cause != want {
 		s.Errorf("admit %s, seq %d: got %v, want %v", a.name, a.seq, err, want)
 	}
@@ -123,17 +123,17 @@ func TestDirectoryJoinAndDepart(t *testing.T) {
 func TestDirectoryReplay(t *testing.T) {
 	s, bob := keyScene(t), newTestIdentity("bob")
 	s.joins(bob.says("bob", loopback, 5, "tcp!b:5"), true)
-	s.refused(bob.says("bob", loopback, 4, "tcp!b:4"), Stale)
-	s.refused(bob.says("bob", loopback, 5, "tcp!b:other"), Stale)
-	s.refused(bob.says("bobby", loopback, 5, "tcp!b:5"), Stale)
+	s.refused(bob.says("bob", loopback, 4, "tcp!b:4"), causeStale)
+	s.refused(bob.says("bob", loopback, 5, "tcp!b:other"), causeStale)
+	s.refused(bob.says("bobby", loopback, 5, "tcp!b:5"), causeStale)
 	s.at(bob.id, "tcp!b:5")
 	s.joins(bob.says("bob", loopback, 6, "tcp!b:6"), false)
-	s.refused(bob.says("bob", loopback, 5, "tcp!b:5"), Stale)
+	s.refused(bob.says("bob", loopback, 5, "tcp!b:5"), causeStale)
 	s.at(bob.id, "tcp!b:6")
 	// Old announcements stay refused after the vat has left, and after its name is free.
 	s.departs("bob", Left, true)
 	s.pass(2 * NameHold)
-	s.refused(bob.says("bob", loopback, 5, "tcp!b:5"), Stale)
+	s.refused(bob.says("bob", loopback, 5, "tcp!b:5"), causeStale)
 	s.gone(bob.id)
 }
 
@@ -147,7 +147,7 @@ func TestDirectoryNewerRunRefused(t *testing.T) {
 	}
 	s.at(bob.id, "tcp!b:5")
 	s.departs("bob", Failed, true)
-	s.refused(bob.says("bob", loopback, 5, "tcp!b:5"), Stale)
+	s.refused(bob.says("bob", loopback, 5, "tcp!b:5"), causeStale)
 	s.joins(bob.says("bob", loopback, 6, "tcp!b:6"), true)
 	s.at(bob.id, "tcp!b:6")
 }
@@ -156,7 +156,7 @@ func TestDirectoryForgery(t *testing.T) {
 	s, bob, mallory := keyScene(t), newTestIdentity("bob"), newTestIdentity("mallory")
 	forged := bob.says("mallory", loopback, 9, "tcp!m:1")
 	forged.signature = mallory.sign(forged.statement())
-	s.refused(forged, Forged)
+	s.refused(forged, causeForged)
 	s.gone(bob.id)
 
 	honest := bob.says("bob", loopback, 5, "tcp!b:5")
@@ -165,24 +165,24 @@ func TestDirectoryForgery(t *testing.T) {
 	broken := *honest
 	broken.signature = slices.Clone(honest.signature)
 	broken.signature[3] ^= 1
-	s.refused(&broken, Forged)
+	s.refused(&broken, causeForged)
 	// A forged number does not lock the vat out.
 	forged.seq = 1 << 63
-	s.refused(forged, Forged)
+	s.refused(forged, causeForged)
 	s.joins(bob.says("bob", loopback, 6, "tcp!b:6"), false)
 }
 
 func TestDirectoryNamespaces(t *testing.T) {
 	s := keyScene(t)
-	s.refused(plainSays("plain:bob", "bob", 1), WrongNamespace)
+	s.refused(plainSays("plain:bob", "bob", 1), causeWrongNamespace)
 	p := newScene(t, plainSays("plain:alice", "alice", 1), maxVats)
-	p.refused(newTestIdentity("bob").says("bob", loopback, 1), WrongNamespace)
+	p.refused(newTestIdentity("bob").says("bob", loopback, 1), causeWrongNamespace)
 	p.joins(plainSays("plain:bob", "bob", 1), true)
-	p.refused(plainSays("plain:bob", "bob", 0), Stale)
-	p.refused(plainSays("plain:mallory", "bob", 1), NameTaken)
+	p.refused(plainSays("plain:bob", "bob", 0), causeStale)
+	p.refused(plainSays("plain:mallory", "bob", 1), causeNameTaken)
 	signed := plainSays("plain:carol", "carol", 1)
 	signed.signature = []byte("proof")
-	p.refused(signed, Forged)
+	p.refused(signed, causeForged)
 	// A plain vat cannot prove its name, and does not hold it.
 	p.departs("bob", Failed, true)
 	p.joins(plainSays("plain:mallory", "bob", 1), true)
@@ -193,14 +193,14 @@ func TestDirectoryNames(t *testing.T) {
 		t.Run(state.String(), func(t *testing.T) {
 			s, bob, mallory := keyScene(t), newTestIdentity("bob"), newTestIdentity("mallory")
 			s.joins(bob.says("bob", loopback, 5), true)
-			s.refused(mallory.says("bob", loopback, 9), NameTaken)
+			s.refused(mallory.says("bob", loopback, 9), causeNameTaken)
 			s.departs("bob", state, true)
-			s.refused(mallory.says("bob", loopback, 9), NameTaken)
+			s.refused(mallory.says("bob", loopback, 9), causeNameTaken)
 			s.pass(NameHold - 1)
-			s.refused(mallory.says("bob", loopback, 9), NameTaken)
+			s.refused(mallory.says("bob", loopback, 9), causeNameTaken)
 			s.pass(1)
 			s.joins(mallory.says("bob", loopback, 9), true)
-			s.refused(bob.says("bob", loopback, 6), NameTaken)
+			s.refused(bob.says("bob", loopback, 6), causeNameTaken)
 			s.joins(bob.says("robert", loopback, 7), true)
 		})
 	}
@@ -226,7 +226,7 @@ func TestDirectoryFull(t *testing.T) {
 		s.pass(time.Second)
 	}
 	e := newTestIdentity("e")
-	s.refused(e.says("e", loopback, 1), Full)
+	s.refused(e.says("e", loopback, 1), causeFull)
 	s.departs("c", Failed, true)
 	s.pass(time.Second)
 	s.departs("b", Left, true)
@@ -242,7 +242,7 @@ func TestDirectoryFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.joins(newTestIdentity("g").says("g", loopback, 1), true)
-	s.refused(newTestIdentity("h").says("h", loopback, 1), Full)
+	s.refused(newTestIdentity("h").says("h", loopback, 1), causeFull)
 }
 
 func TestDirectoryMembers(t *testing.T) {

@@ -60,8 +60,8 @@ func TestExpelledVatStart(t *testing.T) {
 	cfg := configOf("bob")
 	cfg.Join = []string{alice.GossipAddr()}
 	n, err := Start(t.Context(), cfg)
-	var refusal *Refusal
-	if !errors.As(err, &refusal) || refusal.Cause != BeenExpelled || !strings.Contains(err.Error(), "by alice: floods us") {
+	var refusal *refusalError
+	if !errors.As(err, &refusal) || refusal.Cause != causeExpelled || !strings.Contains(err.Error(), "by alice: floods us") {
 		t.Errorf("Start() = %v, %v, want a refusal that names alice and the reason", n, err)
 	}
 }

@@ -103,11 +103,11 @@ func (g *gossip) NotifyPingComplete(peer *memberlist.Node, _ time.Duration, payl
 	}
 }
 
-// decodePeer decodes the announcement of a member. Its error is a *Refusal.
+// decodePeer decodes the announcement of a member. Its error is a *refusalError.
 func decodePeer(peer *memberlist.Node) (*announcement, error) {
 	a, err := decodeAnnouncement(peer.Name, gossipAddress(peer), peer.Meta)
 	if err != nil {
-		return nil, &Refusal{Cause: Malformed, Name: peer.Name, Detail: err.Error()}
+		return nil, &refusalError{Cause: causeMalformed, Name: peer.Name, Detail: err.Error()}
 	}
 	return a, nil
 }

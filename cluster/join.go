@@ -37,13 +37,13 @@ func (n *Node) enter(ctx context.Context) error {
 		n.logger.Log(ctx, level, "cluster: no member answers, trying again", "every", contactEvery(1, n.cfg.Timing.PushPullInterval), "err", err)
 	}
 	if rival := n.rival(); rival != nil && n.visit(rival) == present {
-		return &Refusal{Cause: NameTaken, Name: n.name, ID: n.id, Detail: fmt.Sprintf(
+		return &refusalError{Cause: causeNameTaken, Name: n.name, ID: n.id, Detail: fmt.Sprintf(
 			"vat %s at %s has that name: choose another one, or stop that vat", rival.id.Short(), rival.gossip)}
 	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if d := n.dir.decisions[n.id]; n.dir.expelled(n.id) {
-		return &Refusal{Cause: BeenExpelled, Name: n.name, ID: n.id, Detail: fmt.Sprintf("by %s: %s", n.displayName(d.by), d.reason)}
+		return &refusalError{Cause: causeExpelled, Name: n.name, ID: n.id, Detail: fmt.Sprintf("by %s: %s", n.displayName(d.by), d.reason)}
 	}
 	return nil
 }

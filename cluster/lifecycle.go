@@ -78,7 +78,7 @@ func (l *lifecycle) wait(pause time.Duration) bool {
 // repeatedly and concurrently, but not from a callback.
 //
 // memberlist does not wait for a probe or an exchange in progress, so its goroutine may run for
-// MaxSlowdown more probe intervals, or for the StreamTimeout.
+// about ten more seconds.
 func (n *Node) Close() error { return n.close() }
 
 func (n *Node) shutDown() error {

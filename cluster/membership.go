@@ -10,15 +10,15 @@ import (
 
 // memberlist calls admit, join, joinEarly and depart with its lock held.
 
-// admit verifies the announcement of a peer. Its error is a *Refusal, which it counts.
+// admit verifies the announcement of a peer. Its error is a *refusalError, which it counts.
 func (n *Node) admit(peer *memberlist.Node) error {
 	a, err := decodePeer(peer)
 	if err == nil && a.id == n.id && a.verify() == nil {
 		n.meetCopy(a) // It has another name than this node: see gossip.NotifyAlive.
-		err = &Refusal{Cause: Stale, Name: a.name, ID: a.id, Detail: "the vat is this node, named " + n.name}
+		err = &refusalError{Cause: causeStale, Name: a.name, ID: a.id, Detail: "the vat is this node, named " + n.name}
 	}
 	if err == nil && a.gossip == n.at {
-		err = &Refusal{Cause: Displaced, Name: a.name, ID: a.id, Detail: "this node has its gossip address " + a.gossip.String()}
+		err = &refusalError{Cause: causeDisplaced, Name: a.name, ID: a.id, Detail: "this node has its gossip address " + a.gossip.String()}
 	}
 	now := time.Now()
 	n.mu.Lock()
@@ -29,10 +29,10 @@ func (n *Node) admit(peer *memberlist.Node) error {
 			n.runLater(func() { n.meetNewRun(a) })
 		}
 	}
-	refusal, isRefused := errors.AsType[*Refusal](err)
+	refusal, isRefused := errors.AsType[*refusalError](err)
 	if isRefused {
 		n.refused[refusal.Cause]++
-		if refusal.Cause == NameTaken {
+		if refusal.Cause == causeNameTaken {
 			n.examineSoon(n.dir.names[a.name], now)
 		}
 	}

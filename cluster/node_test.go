@@ -352,8 +352,8 @@ func TestStartNameTaken(t *testing.T) {
 	cfg := configOf("mallory")
 	cfg.Name, cfg.Join = "alice", []string{alice.GossipAddr()}
 	_, err := Start(t.Context(), cfg)
-	var refusal *Refusal
-	if !errors.As(err, &refusal) || refusal.Cause != NameTaken {
+	var refusal *refusalError
+	if !errors.As(err, &refusal) || refusal.Cause != causeNameTaken {
 		t.Errorf("got %v", err)
 	}
 	if id, _ := alice.Lookup("alice"); id != alice.id {

@@ -10,14 +10,14 @@ import (
 type Cause int
 
 const (
-	Malformed      Cause = iota // the metadata isn't an announcement, or exceeds a limit
-	WrongNamespace              // a plain ID in a cluster that uses keys, or vice versa
-	Forged                      // the signature isn't the vat's
-	Stale                       // the vat has a newer announcement, or another one with the same number
-	NameTaken                   // another vat has the member name
-	Full                        // the directory has no room for another vat
-	BeenExpelled                // see Node.Expel
-	Displaced                   // this node has the gossip address, so the vat is gone
+	causeMalformed      Cause = iota // the metadata isn't an announcement, or exceeds a limit
+	causeWrongNamespace              // a plain ID in a cluster that uses keys, or vice versa
+	causeForged                      // the signature isn't the vat's
+	causeStale                       // the vat has a newer announcement, or another one with the same number
+	causeNameTaken                   // another vat has the member name
+	causeFull                        // the directory has no room for another vat
+	causeExpelled                    // see Node.Expel
+	causeDisplaced                   // this node has the gossip address, so the vat is gone
 )
 
 var causeNames = []string{
@@ -39,14 +39,14 @@ func nameOf(names []string, i int, kind string) string {
 // two live vats with the same name, which have their own warning.
 func (c Cause) isFault() bool {
 	switch c {
-	case Malformed, WrongNamespace, Forged, Full:
+	case causeMalformed, causeWrongNamespace, causeForged, causeFull:
 		return true
 	}
 	return false
 }
 
-// Refusal is an announcement that the directory does not accept.
-type Refusal struct {
+// A refusalError is an announcement that the directory does not accept.
+type refusalError struct {
 	Cause  Cause
 	Name   string          // the member name
 	ID     transport.VatID // the vat that it claims to be, "" if the announcement is malformed
@@ -54,6 +54,6 @@ type Refusal struct {
 }
 
 // Error implements error. It quotes the name, which a malicious member may have chosen.
-func (r *Refusal) Error() string {
+func (r *refusalError) Error() string {
 	return fmt.Sprintf("cluster: announcement of %.100q (vat %s) refused: %s: %s", r.Name, r.ID.Short(), r.Cause, r.Detail)
 }

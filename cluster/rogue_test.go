@@ -70,13 +70,13 @@ func TestAnnouncementRefused(t *testing.T) {
 		says   func(at netip.AddrPort) *announcement
 		want   Cause
 	}{
-		{"odd name", "m\x1b[2J", func(at netip.AddrPort) *announcement { return mallory.says("m\x1b[2J", at, 1) }, Malformed},
-		{"plain", "mallory", func(netip.AddrPort) *announcement { return plainSays("plain:mallory", "mallory", 1) }, WrongNamespace},
-		{"another's id", "mallory", func(at netip.AddrPort) *announcement { return forge(bob, mallory, "mallory", at, 99) }, Forged},
-		{"another's meta", "mallory", func(at netip.AddrPort) *announcement { return bob.says("bob2", at, 99) }, Forged},
-		{"another place", "bob2", func(netip.AddrPort) *announcement { return bob.says("bob2", loopback, 99) }, Forged},
-		{"an old run", "bob2", func(at netip.AddrPort) *announcement { return bob.says("bob2", at, 1) }, Stale},
-		{"another's name", "bob", func(at netip.AddrPort) *announcement { return mallory.says("bob", at, 1) }, NameTaken},
+		{"odd name", "m\x1b[2J", func(at netip.AddrPort) *announcement { return mallory.says("m\x1b[2J", at, 1) }, causeMalformed},
+		{"plain", "mallory", func(netip.AddrPort) *announcement { return plainSays("plain:mallory", "mallory", 1) }, causeWrongNamespace},
+		{"another's id", "mallory", func(at netip.AddrPort) *announcement { return forge(bob, mallory, "mallory", at, 99) }, causeForged},
+		{"another's meta", "mallory", func(at netip.AddrPort) *announcement { return bob.says("bob2", at, 99) }, causeForged},
+		{"another place", "bob2", func(netip.AddrPort) *announcement { return bob.says("bob2", loopback, 99) }, causeForged},
+		{"an old run", "bob2", func(at netip.AddrPort) *announcement { return bob.says("bob2", at, 1) }, causeStale},
+		{"another's name", "bob", func(at netip.AddrPort) *announcement { return mallory.says("bob", at, 1) }, causeNameTaken},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			alice := start(t, configOf("alice"))
@@ -129,7 +129,7 @@ func TestAnnouncementMalformed(t *testing.T) {
 	alice := start(t, configOf("alice"))
 	for _, meta := range []string{"", "not an announcement", "\xff\xff\xff\xff\xff\xff\xff\xff"} {
 		r := newRogue(t, "mallory", func(netip.AddrPort) []byte { return []byte(meta) })
-		if got := r.meets(alice); got[Malformed] != 1 || len(got) != 1 {
+		if got := r.meets(alice); got[causeMalformed] != 1 || len(got) != 1 {
 			t.Errorf("%q: refused %v", meta, got)
 		}
 	}
