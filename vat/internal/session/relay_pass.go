@@ -44,6 +44,19 @@ func beyondPasses(dest graph.Destination, m rpc.Method, route uint32) (graph.Des
 	return dest, route
 }
 
+// PassRelays returns the destination beyond the objects with a Pass at dest, and shows c to their StreamHosts. It is for a stream's
+// batch, which they would refuse. The caller must know that they would pass its items on.
+func (c *Call) PassRelays(dest graph.Destination) graph.Destination {
+	for range MaxRelays {
+		o, isObject := graph.End(dest).(*Object)
+		if !isObject || o.Pass == nil {
+			break
+		}
+		dest = o.passOn(c)
+	}
+	return dest
+}
+
 // HostBeyond is like HostOf, but follows objects with a Pass.
 func HostBeyond(dest graph.Destination) (host *Session, isPassed bool) {
 	for range MaxRelays {

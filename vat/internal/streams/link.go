@@ -106,6 +106,9 @@ func (s *Stream) forget(earlier *Stream) {
 // Stream returns the stream of an item.
 func (l *Link) Stream() *Stream { return l.stream }
 
+// HasSameCaller reports whether one Caller has sent the items of l and other.
+func (l *Link) HasSameCaller(other *Link) bool { return l == other || l.by == other.by }
+
 // Waits reports whether the results of the call depend on earlier items. l may be nil.
 func (l *Link) Waits() bool { return l != nil && len(l.parts) > 0 }
 

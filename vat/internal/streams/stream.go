@@ -335,7 +335,7 @@ func (x *Item) Begin(l *Link) {
 
 // Join records that the item of l travels in the batch x, whose first item has the link first.
 func (x *Item) Join(first, l *Link) {
-	if l != first && l.by != first.by {
+	if !l.HasSameCaller(first) {
 		x.stream.mu.Lock()
 		defer x.stream.mu.Unlock()
 		x.joinCallerLocked(l.by)
