@@ -32,6 +32,9 @@ func (b *binding) TakeThin(a session.ThinAnswer, x *rpc.Short, caller *rpc.CallC
 	p := &peerBatch{e: b.e, ThinAnswer: a, method: x.Method(), caller: caller}
 	s := &p.series
 	p.fill(b, append(s.inline[:0], x.Messages...), x.Count) // A copy, or a stuck receiver would keep the whole bundle.
+	if x.Caps.Len > 0 {
+		s.refs = new(fewRefs)
+	}
 	for i, d := range caps[:x.Caps.Len] {
 		s.refs[i] = newSettledRef(b.e, d)
 		if session.TakesBundles(d) { // It is likely to get a reply, whose sender would have to wait for a turn in needOutbox.

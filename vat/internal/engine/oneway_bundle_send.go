@@ -27,10 +27,9 @@ var alwaysBundle string
 type thinParcel struct {
 	ctx      context.Context
 	options  *callctx.Options
-	refs     [rpc.MaxShortCaps]*Ref // until its turn
+	refs     fewRefs // until its turn
 	transit  transit
 	question session.ThinQuestion
-	paced    int64 // its bytes in thinPacer
 
 	// Memory for the first message:
 	receipt [1]receipt
@@ -82,18 +81,21 @@ func (p *parcel) postThin() {
 		e.Loop.PostCredited(p)
 		to.seal()
 	}
-	e.thinPacer.pace(e.Loop, bytes)
+	e.pacer.pace(e.Loop, bytes)
 }
 
-// A thinPacer keeps the senders of thin parcels from overflowing a connection's queue. Unlike other senders, they neither run
+// A pacer keeps the senders of thin parcels and batches from overflowing a connection's queue. Unlike other senders, they neither run
 // the loop nor write, and Limits.QueueBytes can slow them down only after their messages have reached the connection.
-type thinPacer struct {
+type pacer struct {
 	step            int64        // a part of Limits.QueueBytes
 	posted, handled atomic.Int64 // bytes so far
 }
 
 // pace is called by a sender that has posted so many bytes.
-func (x *thinPacer) pace(loop *turns.Loop, bytes int64) {
+func (x *pacer) pace(loop *turns.Loop, bytes int64) {
+	if bytes == 0 {
+		return
+	}
 	posted := x.posted.Add(bytes)
 	if posted-x.handled.Load() > x.step {
 		loop.RunAfter(func() {})
@@ -106,7 +108,6 @@ func (x *thinPacer) pace(loop *turns.Loop, bytes int64) {
 // sendThin sends p in its turn, or reports false if it needs its call after all. That is always so during a stop, which keeps
 // parcels: see Engine.Sent.
 func (p *parcel) sendThin(to graph.Destination) bool {
-	p.e.thinPacer.handled.Add(p.paced)
 	if p.tally.isUnwanted() || len(p.messages) > rpc.MaxShortBytes {
 		return false
 	}
@@ -119,7 +120,7 @@ func (p *parcel) sendThin(to graph.Destination) bool {
 		to, x.Route = route.Receiver, route.Tag
 	}
 	caps := make([]graph.Destination, 0, rpc.MaxShortCaps)
-	for _, r := range p.passedRefs() {
+	for _, r := range p.refs.list() {
 		if r.err != nil || r.isOfMessage() {
 			return false
 		}
@@ -135,13 +136,6 @@ func (p *parcel) sendThin(to graph.Destination) bool {
 	return true
 }
 
-func (p *parcel) passedRefs() []*Ref {
-	if n := slices.Index(p.refs[:], nil); n >= 0 {
-		return p.refs[:n]
-	}
-	return p.refs[:]
-}
-
 // Inflate implements session.Thin: it gives p the call that it would have had, in its turn or a later one. It is idempotent.
 func (p *parcel) Inflate() {
 	if p.call != nil {
@@ -155,7 +149,7 @@ func (p *parcel) Inflate() {
 	p.e.Core.Begin(&c.local, SentCall{c})
 	host, isBatch := p.question.To, p.charge.Amount.Count > 1
 	if host == nil {
-		c.local.Content, c.params.Refs = wire.CopySegment(segment), p.passedRefs()
+		c.local.Content, c.params.Refs = wire.CopySegment(segment), p.refs.list()
 	} else {
 		if isBatch {
 			c.local.Method, c.host = rpc.Deliver, host

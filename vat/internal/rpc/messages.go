@@ -13,7 +13,8 @@ var Deliver = Method{Interface: capability.Batch.ID()}
 const (
 	HeaderBytes = 16 // the interface id in 8 bytes, the method id in 4, and the bytes of the segment in 4
 
-	MaxSmallBytes = 1 << 10 // parameter bytes of a batched or bundled message; beyond: it is sent individually
+	MaxSmallBytes = 1 << 10  // parameter bytes of a bundled message, or a batched one for an older peer; beyond: it is sent individually
+	MaxLargeBytes = 12 << 10 // parameter bytes of a batched message; beyond: it is sent individually
 )
 
 var le = binary.LittleEndian
@@ -52,7 +53,7 @@ func (all Messages) All() iter.Seq2[Method, []byte] {
 func (all Messages) Count() (count int, ok bool) {
 	for ; len(all) >= HeaderBytes; count++ {
 		size := le.Uint32(all[12:])
-		if size == 0 || size%8 != 0 || size > MaxSmallBytes || int(size) > len(all)-HeaderBytes {
+		if size == 0 || size%8 != 0 || size > MaxLargeBytes || int(size) > len(all)-HeaderBytes {
 			return 0, false
 		}
 		all = all[HeaderBytes+size:]

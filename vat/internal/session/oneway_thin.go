@@ -81,7 +81,7 @@ func (q *ThinQuestion) Send(owner Thin, dest graph.Destination, x *rpc.Short, ca
 
 // describeShort describes caps to the peer. It reports false, and has no effect, if a bundle can't express one of them.
 func (s *Session) describeShort(caps []graph.Destination, short *rpc.ShortCaps) bool {
-	if s.exports.len()+len(caps) > s.vat.cfg.Limits.Exports {
+	if s.exports.len()+len(caps) > s.vat.cfg.Limits.Exports || len(caps) > rpc.MaxOldCaps && !s.has(LargeMessages) {
 		return false
 	}
 	for _, d := range caps {

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // Segment returns the bytes of content that was made here. They are valid until it changes or is released.
@@ -57,7 +59,7 @@ type View struct {
 }
 
 // Show makes v read segment, which has at least one word. If it is from a peer and hasn't been measured, it may have at most
-// maxDepth levels, and viewLimit applies.
+// maxDepth levels, and viewLimit applies, unless it is a large one that costs no more to read than its size.
 func (v *View) Show(segment []byte, isUnmeasured bool, maxDepth int) error {
 	v.Release()
 	v.arena.ReplaceData(segment)
@@ -79,14 +81,14 @@ func (v *View) Show(segment []byte, isUnmeasured bool, maxDepth int) error {
 			v.shape = p
 		}
 	}
-	if !isUnmeasured {
+	if !isUnmeasured || len(segment) > rpc.MaxSmallBytes && (*Content)(&v.msg).isTree(maxDepth) { // as in Content.admit
 		return nil
 	}
 	v.msg.ResetReadLimit(viewLimit)
 	return (*Content)(&v.msg).CheckDepth(maxDepth)
 }
 
-// viewLimit is how many bytes may be read through the pointers of an unmeasured message in a View. Such messages are small.
+// viewLimit is how many bytes may be read through the pointers of an unmeasured message in a View.
 const viewLimit = 1 << 20
 
 // Root returns the root of the latest message.

@@ -100,9 +100,10 @@ func onRelayedStream(t *testing.T, f func(*relayedStream)) {
 
 func (s *relayedStream) connect(to greeting.Greeter) { s.relay.Connect(vat.ToClient(s.bob, to)) }
 
+// write sends large and small items in turn.
 func (s *relayedStream) write(ctx context.Context, first, last byte) {
 	for n := first; n <= last; n++ {
-		if err := files.Sink(s.x).Write(ctx, []byte{n}); err != nil {
+		if err := files.Sink(s.x).Write(ctx, append([]byte{n}, make([]byte, 2000*int(n%2))...)); err != nil {
 			s.Errorf("item %d: %v", n, err)
 		}
 	}
@@ -228,7 +229,8 @@ func TestStopFinishesRelayedBatch(t *testing.T) {
 	}
 }
 
-// TestRelayedBatchWaitsForFormerHost reconnects the relay while an item is unanswered. The next batch has to wait for that answer.
+// TestRelayedBatchWaitsForFormerHost reconnects the relay while an item is unanswered. The next items wait for that answer,
+// and then go to the relay's latest object, which takes no batches.
 func TestRelayedBatchWaitsForFormerHost(t *testing.T) {
 	onRelayedStream(t, func(s *relayedStream) {
 		(*relay.Relay)(s.relay).Drain().OnToken(func() {}) // as Find does
@@ -242,6 +244,7 @@ func TestRelayedBatchWaitsForFormerHost(t *testing.T) {
 		s.inBatch(func() { s.write(s.Context(), 1, 2) })
 		s.connect(s.target)
 		s.inBatch(func() { s.write(s.Context(), 3, 20) })
+		s.connect(s.tape.spawn(s.world, "bob"))
 		s.wantEnd(nil)
 		s.tape.want(s.world, 1, 20)
 	})
