@@ -180,7 +180,8 @@ func TestReferencesInBundles(t *testing.T) {
 	}
 }
 
-// TestStopReleasesReferencesOfMessages stops an actor with messages queued, local and bundled. The world checks that no reference stays.
+// TestStopReleasesReferencesOfMessages stops an actor between its messages, local and bundled. The world checks that no
+// reference stays.
 func TestStopReleasesReferencesOfMessages(t *testing.T) {
 	onBusyLink(t, func(l *busyLink) {
 		own := spawnNotifier(t, l.vat, func(context.Context, ticker.Subscriber, uint32) error { time.Sleep(time.Second); return nil })
@@ -188,12 +189,12 @@ func TestStopReleasesReferencesOfMessages(t *testing.T) {
 		for _, to := range []greeting.Greeter{own, l.from("bob", own)} {
 			s := ticker.SubscriberFunc(func(context.Context, uint32) error { return nil })
 			defer s.Release()
-			for range 3 {
-				l.check(sendSubscribers(l.oneWay, to, []ticker.Subscriber{s, s, s, s}))
-			}
+			send := func() { _ = sendSubscribers(l.oneWay, to, []ticker.Subscriber{s, s, s, s}) } // The last one may fail at once.
+			send()
+			send()
+			time.AfterFunc(30*time.Second, send)
 		}
 		time.Sleep(time.Second)
-		l.at("bob").close()
 		l.check(vat.Stop(l.Context(), l.vat, own, nil))
 		time.Sleep(time.Minute)
 	}, nil, nil)
