@@ -174,6 +174,7 @@ func (p *probedMethod) Skipped() (all []deadlock.Wait) {
 	if e := m.binding.e; e.lanes.HasGroups() {
 		e.Loop.Run(func() {
 			for _, x := range e.lanes.AtFullMembers(func(owner any) bool { return owner.(*parcel).sender == m }) {
+				x.(*parcel).Inflate() // A thin one would be reused.
 				all = append(all, skipped{e, x.(*parcel)})
 			}
 		})

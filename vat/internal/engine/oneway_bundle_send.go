@@ -47,7 +47,7 @@ func (p *parcel) mayBeThin() bool {
 	switch {
 	case c.mode != posted, plainPath != "", !p.isOneOfMany() && alwaysBundle == "":
 		return false
-	case !c.to.outbox.Load().takesBundles.Load(), c.to.isReleased(), p.charge.Paid.IsOfGroup():
+	case !c.to.outbox.Load().takesBundles.Load() && !p.charge.Paid.IsOfGroup(), c.to.isReleased():
 		return false
 	case c.raw != nil, capability.BuiltinOf(c.method.InterfaceID) != capability.NotBuiltin:
 		return false
@@ -129,11 +129,16 @@ func (p *parcel) sendThin(to graph.Destination) bool {
 	if !p.question.Send(p, to, &x, p.caller, caps) {
 		return false
 	}
+	p.enterLane(p.thinCost())
 	clear(p.refs[:])
-	p.enterLane(session.Cost(len(p.messages)-rpc.HeaderBytes, p.caller, len(caps)))
 	p.to.updateHost()
 	p.to.endTransit(p.transit)
 	return true
+}
+
+// thinCost is Call.cost for a thin parcel.
+func (p *parcel) thinCost() int {
+	return session.Cost(len(p.messages)-rpc.HeaderBytes, p.caller, len(p.refs.list()))
 }
 
 // Inflate implements session.Thin: it gives p the call that it would have had, in its turn or a later one. It is idempotent.

@@ -25,7 +25,7 @@ type Forwarder interface {
 // A Forwarding describes a Forwarder.
 type Forwarding struct {
 	To          graph.Destination // nil if that is unknown
-	IsPlain     bool              // All calls go there unchecked.
+	IsPlain     bool              // All calls go there unchecked. With Group, one-way messages go to their slot.
 	Distributes bool              // Each call may go to another object.
 	Group       *Group            // lists those objects; nil if the forwarder alone knows them
 	ExpectsHost bool              // It holds or distributes calls, and no host is known to be missing.

@@ -1,0 +1,116 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/examples/api/files"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/names"
+)
+
+// A busyGroup is bob's balanced reference to two tapes at alice, whose items take a second each. The item 0 fails.
+type busyGroup struct {
+	*busyLink
+	x       files.Sink
+	members [2]tape
+	stop    [2]func()
+}
+
+func onBusyGroup(t *testing.T, f func(*busyGroup)) {
+	onBusyLink(t, func(l *busyLink) {
+		g, nodes := &busyGroup{busyLink: l}, [2]string{"dave", "erin"} // A node has at most one member in a group.
+		var registries [2]*names.Registry
+		for i, node := range nodes {
+			r := names.New(names.Config{ID: id(node), Name: node, Member: func(v transport.VatID) string { return string(v) }})
+			m := l.start(node, func(cfg *vat.Config, _ *transport.Config) {
+				cfg.Bootstrap.Release()
+				cfg.Bootstrap, cfg.BootstrapFor = capnp.Client{}, r.BootstrapFor
+			})
+			r.Start(m.Vat)
+			defer m.close()
+			defer r.Close()
+			registries[i] = r
+		}
+		for i, r := range registries {
+			r.Joined(id(nodes[1-i]))
+		}
+		for i, node := range nodes {
+			g.members[i].before = func(_ context.Context, item byte) error {
+				if time.Sleep(time.Second); item == 0 {
+					return gameOver
+				}
+				return nil
+			}
+			own := g.members[i].spawn(l.world, "alice")
+			g.stop[i] = func() { l.check(vat.Stop(l.Context(), l.vat, own, nil)) }
+			l.check(registries[i].Publish(l.Context(), "tapes", vat.ToClient(l.at(node).Vat, l.from(node, own)), names.InGroup()))
+		}
+		directory := func() names.Directory { return names.Directory(l.bob.Bootstrap(l.Context(), id("dave"))) }
+		g.x = names.FindBalanced[files.Sink](l.bob, directory, "tapes")
+		defer g.x.Release()
+		l.check(g.x.Write(l.oneWay, nil))
+		time.Sleep(time.Minute)
+		f(g)
+	}, nil, nil)
+}
+
+func (g *busyGroup) write(first, last byte) {
+	for n := first; n <= last; n++ {
+		g.check(g.x.Write(g.oneWay, []byte{n}))
+	}
+}
+
+// ran returns how many messages each member has run.
+func (g *busyGroup) ran() (counts [2]int) {
+	for i := range g.members {
+		g.members[i].mu.Lock()
+		counts[i] = len(g.members[i].items)
+		g.members[i].mu.Unlock()
+	}
+	return counts
+}
+
+// TestBalancedMessagesAreBundled sends 21 messages in one frame. They still go to the members in turn, and fail one by one.
+func TestBalancedMessagesAreBundled(t *testing.T) {
+	onBusyGroup(t, func(g *busyGroup) {
+		dead := observeDeadLetters(g.bob)
+		g.write(1, 4) // With these in flight, more are likely to follow.
+		time.Sleep(time.Millisecond)
+		g.bundles.Store(0)
+		g.whileBobIsBusy(func() {
+			g.write(5, 24)
+			g.write(0, 0)
+		})
+		if n := g.bundles.Load(); n != 1 && engine.HasFastPath() {
+			t.Errorf("the messages took %d bundles, want 1", n)
+		}
+		time.Sleep(time.Minute)
+		if d := receive(g.world, "dead letter", dead); !errors.Is(d.Err, gameOver) || g.bob.DeadLetters() != 1 || g.ran() != [2]int{12, 12} {
+			t.Errorf("the members have run %v messages, and %d are dead letters, the first with %v", g.ran(), g.bob.DeadLetters(), d.Err)
+		}
+	})
+}
+
+// TestBalancedMessagesAtStop stops a member and then the sender, with messages in flight. Each runs or becomes a dead letter.
+func TestBalancedMessagesAtStop(t *testing.T) {
+	onBusyGroup(t, func(g *busyGroup) {
+		g.write(1, 8)
+		go g.stop[0]()
+		time.Sleep(1500 * time.Millisecond)
+		g.write(9, 14)
+		g.at("bob").closed = true
+		ctx, cancel := context.WithTimeout(g.Context(), time.Minute)
+		defer cancel()
+		_ = g.bob.Shutdown(ctx) // It cuts off the ballast.
+		if ran, dead := g.ran(), int(g.bob.DeadLetters()); ran[0]+ran[1]+dead != 14+ballast || ran[1] < 7 {
+			t.Errorf("of 14 messages and the ballast, the members have run %v, and %d are dead letters", ran, dead)
+		}
+	})
+}
