@@ -91,3 +91,12 @@ interface Basket extends(Counter) {
 interface Counters {
   spawn @0 () -> (counter :Counter);
 }
+
+interface Inbox {
+  # Counts its messages and stream items.
+
+  note @0 (data :Data) -> ();
+  meet @1 (a :Inbox, b :Inbox, c :Inbox) -> ();
+  item @2 (data :Data) -> stream;
+  count @3 () -> (count :UInt32);
+}
