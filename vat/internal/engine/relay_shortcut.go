@@ -128,7 +128,7 @@ var errNoShortcut = errors.New("no shortcut")
 // meanwhile. So only those qualify that are intact after a refusal.
 func (s *shortcut) send(ctx context.Context, c *Call) error {
 	if r := c.to; r.inTransit.Load() != 0 || r.isReleased() || s.binding.e != c.e || c.hasFunction() ||
-		!c.maySkipLoop() || c.mode == posted && !c.isSmall(0) {
+		!c.maySkipLoop() || c.mode == posted && !c.isSmall(len(fewRefs{})) {
 		return errNoShortcut
 	}
 	if s.hasCallsInTransit() {
@@ -143,8 +143,11 @@ func (s *shortcut) send(ctx context.Context, c *Call) error {
 	}
 	defer s.leave(len(s.switches))
 	c.local.Relays, c.local.Route = 1, s.route
+	var own fewRefs // sendLocal replaces them with copies, which it releases after a refusal.
+	copy(own[:], c.params.Refs)
 	err := c.sendLocal(ctx, s.binding)
 	if err == errNoShortcut {
+		copy(c.params.Refs, own[:])
 		c.local.Relays, c.local.Route = 0, 0
 	}
 	return err

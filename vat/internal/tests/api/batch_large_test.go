@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -200,7 +201,7 @@ func TestStopReleasesReferencesOfMessages(t *testing.T) {
 	}, nil, nil)
 }
 
-// TestLocalMessageWithReferences counts allocations: a third and a fourth reference cost only their copies.
+// TestLocalMessageWithReferences counts allocations: a third and a fourth reference cost only their copies, also through a relay.
 func TestLocalMessageWithReferences(t *testing.T) {
 	v, err := vat.New(vat.Config{})
 	if err != nil {
@@ -216,15 +217,43 @@ func TestLocalMessageWithReferences(t *testing.T) {
 	})
 	defer x.Release()
 	s, oneWay := ticker.Subscriber(x), vat.OneWay(t.Context())
-	allocs := func(all ...ticker.Subscriber) float64 {
+	relayed, relay := vat.NewRelay[greeting.Greeter](v)
+	defer relayed.Release()
+	relay.Connect(vat.ToClient(v, x))
+	allocs := func(to greeting.Greeter, all ...ticker.Subscriber) float64 {
 		return testing.AllocsPerRun(500, func() {
-			if err := sendSubscribers(oneWay, x, all); err != nil {
+			if err := sendSubscribers(oneWay, to, all); err != nil {
 				t.Fatal(err)
 			}
 			<-ran
 		})
 	}
-	if two, four := allocs(s, s), allocs(s, s, s, s); four > two+4 && engine.HasFastPath() {
-		t.Errorf("a message takes %v allocations with two references, and %v with four", two, four)
+	two, four, viaRelay := allocs(x, s, s), allocs(x, s, s, s, s), allocs(relayed, s, s, s, s)
+	if max(four, viaRelay) > two+4 && engine.HasFastPath() {
+		t.Errorf("a message takes %v allocations with two references, %v with four, and %v through a relay", two, four, viaRelay)
 	}
+}
+
+// TestReferencesWaitForRoomBehindRelay sends messages with references through a relay to a local actor, more than its mailbox takes.
+func TestReferencesWaitForRoomBehindRelay(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		own := spawnNotifier(t, tr.vat, func(ctx context.Context, s ticker.Subscriber, i uint32) error {
+			time.Sleep(time.Millisecond)
+			return s.Update(ctx, i)
+		})
+		defer own.Release()
+		x, relay := vat.NewRelay[greeting.Greeter](tr.vat)
+		defer relay.End(gameOver)
+		defer x.Release()
+		relay.Connect(vat.ToClient(tr.vat, own))
+		const messages = 1100
+		s := ticker.Subscriber(tr.mustSpawn(role{name: "s"}))
+		for range messages {
+			if err := sendSubscribers(vat.OneWay(tr.Context()), x, []ticker.Subscriber{s, s, s}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute)
+		tr.puppet("s").wantPrices(slices.Repeat([]uint32{0, 1, 2}, messages)...)
+	})
 }

@@ -31,7 +31,7 @@ func onBusyGroup(t *testing.T, f func(*busyGroup)) {
 			r := names.New(names.Config{ID: id(node), Name: node, Member: func(v transport.VatID) string { return string(v) }})
 			m := l.start(node, func(cfg *vat.Config, _ *transport.Config) {
 				cfg.Bootstrap.Release()
-				cfg.Bootstrap, cfg.BootstrapFor = capnp.Client{}, r.BootstrapFor
+				cfg.Bootstrap, cfg.OfferFor = capnp.Client{}, r.OfferFor
 			})
 			r.Start(m.Vat)
 			defer m.close()
@@ -50,7 +50,7 @@ func onBusyGroup(t *testing.T, f func(*busyGroup)) {
 			}
 			own := g.members[i].spawn(l.world, "alice")
 			g.stop[i] = func() { l.check(vat.Stop(l.Context(), l.vat, own, nil)) }
-			l.check(registries[i].Publish(l.Context(), "tapes", vat.ToClient(l.at(node).Vat, l.from(node, own)), names.InGroup()))
+			l.check(registries[i].Publish(l.Context(), "tapes", l.from(node, own).Ref, names.InGroup()))
 		}
 		directory := func() names.Directory { return names.Directory(l.bob.Bootstrap(l.Context(), id("dave"))) }
 		g.x = names.FindBalanced[files.Sink](l.bob, directory, "tapes")
@@ -81,10 +81,11 @@ func (g *busyGroup) ran() (counts [2]int) {
 func TestBalancedMessagesAreBundled(t *testing.T) {
 	onBusyGroup(t, func(g *busyGroup) {
 		dead := observeDeadLetters(g.bob)
+		bystander := g.atBob(g.mustSpawn(role{name: "bystander"}))
 		g.write(1, 4) // With these in flight, more are likely to follow.
 		time.Sleep(time.Millisecond)
 		g.bundles.Store(0)
-		g.whileBobIsBusy(func() {
+		callsWhileBusy(g.troupe, g.bob, bystander, func() {
 			g.write(5, 24)
 			g.write(0, 0)
 		})
