@@ -81,7 +81,7 @@ func (*bundleContent) Unbundle(x *rpc.Short) rpc.Payload {
 }
 
 func shortCall(id uint32) rpc.Short {
-	caps := rpc.ShortCaps{IDs: [2]uint32{5, 0}, Kinds: [2]rpc.DescriptorKind{rpc.SenderHosted, rpc.ReceiverHosted}, Len: 2}
+	caps := rpc.ShortCaps{IDs: [rpc.MaxShortCaps]uint32{5, 0}, Kinds: [rpc.MaxShortCaps]rpc.DescriptorKind{rpc.SenderHosted, rpc.ReceiverHosted}, Len: 2}
 	return rpc.Short{ID: id, Caps: caps, Messages: rpc.Messages(nil).Add(methods[0], make([]byte, 8)), Count: 1}
 }
 

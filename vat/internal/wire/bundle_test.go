@@ -93,7 +93,7 @@ func TestCheckBundle(t *testing.T) {
 // TestBundleFormat has the layout of docs/contributing/wire.md.
 func TestBundleFormat(t *testing.T) {
 	caps := shortCaps(rpc.SenderHosted, rpc.ReceiverHosted)
-	caps.IDs = [2]uint32{5, 6}
+	caps.IDs = [rpc.MaxShortCaps]uint32{5, 6}
 	got := fmt.Sprintf("%x", bundleOf(rpc.Short{ID: 1}, rpc.Short{ID: 2, Export: 3, Route: 4, Caps: caps, Messages: numberMessage}))
 	const want = "0100000000000000" + "0200000020000200" + "0300000004000000" + "0100000005000000" + "0300000006000000" +
 		"8877665544332211" + "0200000010000000" + "0000000001000000" + "0700000000000000"
