@@ -93,9 +93,6 @@ type pacer struct {
 
 // pace is called by a sender that has posted so many bytes.
 func (x *pacer) pace(loop *turns.Loop, bytes int64) {
-	if bytes == 0 {
-		return
-	}
 	posted := x.posted.Add(bytes)
 	if posted-x.handled.Load() > x.step {
 		loop.RunAfter(func() {})
