@@ -205,6 +205,7 @@ func TestCancelingBatchThatWasTakenApart(t *testing.T) {
 		s.moveBeforeBatch(ctx, next.spawn(s.world, "bob"))
 		synctest.Wait()
 		cancel()
+		synctest.Wait()
 		s.wantEnd(context.Canceled)
 		next.want(s.world, 1, 1)
 	})
@@ -233,7 +234,8 @@ func TestStopFinishesRelayedBatch(t *testing.T) {
 // and then go to the relay's latest object, which takes no batches.
 func TestRelayedBatchWaitsForFormerHost(t *testing.T) {
 	onRelayedStream(t, func(s *relayedStream) {
-		(*relay.Relay)(s.relay).Drain().OnToken(func() {}) // as Find does
+		x := (*relay.Relay)(s.relay)
+		x.Engine().Loop.Run(func() { x.Drain().OnToken(func() {}) }) // as Find does
 		s.tape.before = func(ctx context.Context, item byte) error {
 			if item == 2 {
 				vat.Go(ctx)

@@ -83,16 +83,16 @@ func TestBalancedMessagesAreBundled(t *testing.T) {
 		dead := observeDeadLetters(g.bob)
 		bystander := g.atBob(g.mustSpawn(role{name: "bystander"}))
 		g.write(1, 4) // With these in flight, more are likely to follow.
-		time.Sleep(time.Millisecond)
+		time.Sleep(100 * time.Millisecond)
 		g.bundles.Store(0)
 		callsWhileBusy(g.troupe, g.bob, bystander, func() {
 			g.write(5, 24)
 			g.write(0, 0)
 		})
+		time.Sleep(time.Minute)
 		if n := g.bundles.Load(); n != 1 && engine.HasFastPath() {
 			t.Errorf("the messages took %d bundles, want 1", n)
 		}
-		time.Sleep(time.Minute)
 		if d := receive(g.world, "dead letter", dead); !errors.Is(d.Err, gameOver) || g.bob.DeadLetters() != 1 || g.ran() != [2]int{12, 12} {
 			t.Errorf("the members have run %v messages, and %d are dead letters, the first with %v", g.ran(), g.bob.DeadLetters(), d.Err)
 		}
