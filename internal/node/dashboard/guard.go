@@ -38,7 +38,7 @@ func (p *Page) guard(next http.Handler) http.Handler {
 		case p.cfg.Token == "":
 			http.Error(w, "this dashboard requires a client certificate", http.StatusUnauthorized)
 		default:
-			p.askToken(w, http.StatusUnauthorized, r.URL.RequestURI())
+			p.askToken(w, http.StatusUnauthorized, "", r.URL.RequestURI())
 		}
 	})
 }
@@ -76,7 +76,7 @@ func isSame(a, b string) bool {
 // enter sets the cookie in a browser that sends the token.
 func (p *Page) enter(w http.ResponseWriter, r *http.Request) {
 	if p.cfg.Token == "" || !isSame(strings.TrimSpace(r.PostFormValue("token")), p.cfg.Token) {
-		p.askToken(w, http.StatusForbidden, r.PostFormValue("next"))
+		p.askToken(w, http.StatusForbidden, "Wrong token.", r.PostFormValue("next"))
 		return
 	}
 	p.signIn(w, r)
@@ -96,11 +96,14 @@ func (p *Page) SignInPath() string {
 // enterByLink serves the link of SignInPath.
 func (p *Page) enterByLink(w http.ResponseWriter, r *http.Request) {
 	code := p.signInCode.Load()
-	if r.Method == http.MethodGet && code != nil && isSame(r.FormValue("code"), *code) && p.signInCode.CompareAndSwap(code, nil) {
+	switch {
+	case r.Method == http.MethodGet && code != nil && isSame(r.FormValue("code"), *code) && p.signInCode.CompareAndSwap(code, nil):
 		p.signIn(w, r)
-		return
+	case r.FormValue("code") == "" || p.cfg.Token == "" || p.isAllowed(r):
+		http.Redirect(w, r, "/", http.StatusSeeOther)
+	default:
+		p.askToken(w, http.StatusForbidden, "This link has already been used, or is from an earlier start of the node. Enter the token instead.", "/")
 	}
-	http.Redirect(w, r, "/", http.StatusSeeOther) // That asks for the token, unless the browser has signed in before.
 }
 
 // signIn sets the cookie. It is sent with links from other sites, too, because GET requests change nothing.
@@ -121,15 +124,12 @@ func (p *Page) viewOrHome(uri string) string {
 	return "/"
 }
 
-// askToken sends a form for the token, which leads on to the URI next.
-func (p *Page) askToken(w http.ResponseWriter, status int, next string) {
+// askToken sends a form for the token, which leads on to the URI next. alert says why an attempt has failed, and may be empty.
+func (p *Page) askToken(w http.ResponseWriter, status int, alert, next string) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	form := struct {
-		IsWrong bool
-		Next    string
-	}{status == http.StatusForbidden, next}
+	form := struct{ Alert, Next string }{alert, next}
 	if err := p.templates["enter"].ExecuteTemplate(w, "enter", form); err != nil {
 		p.cfg.Logger.Debug("web page not sent", "err", err)
 	}

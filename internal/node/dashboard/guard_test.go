@@ -43,6 +43,26 @@ func TestSignInLink(t *testing.T) {
 	}
 }
 
+// TestUsedSignInLink opens a link again, in the browser that it has signed in, and in another one.
+func TestUsedSignInLink(t *testing.T) {
+	p := New(Config{ID: "plain:alice", IsServed: true, Token: testToken})
+	link := p.SignInPath()
+	open := func(cookies ...*http.Cookie) *httptest.ResponseRecorder {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, link, nil)
+		for _, c := range cookies {
+			r.AddCookie(c)
+		}
+		p.ServeHTTP(w, r)
+		return w
+	}
+	if w := open(open().Result().Cookies()...); w.Header().Get("Location") != "/" {
+		t.Errorf("the same browser gets the status %d, want the dashboard", w.Code)
+	}
+	if page := open().Body.String(); !strings.Contains(page, "has already been used") || !strings.Contains(page, `name="token"`) {
+		t.Errorf("another browser gets %q, want the reason and the form for the token", page)
+	}
+}
+
 // TestTwoNodesOnOneHost signs in to the pages of two nodes. Browsers share cookies between ports.
 func TestTwoNodesOnOneHost(t *testing.T) {
 	cookies := map[string]*http.Cookie{}
