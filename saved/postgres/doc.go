@@ -55,7 +55,8 @@
 // vatwork_entries. An open transaction anywhere in the database, such as a report, pg_dump or "vatnode saved export",
 // keeps vacuum from removing these, so renewals, reminders, messages and queries get slower until it ends. Set
 // idle_in_transaction_session_timeout, and run long reports on a replica without hot_standby_feedback. An export from a
-// standby needs that setting on, and may lack the latest writes.
+// standby needs that setting on. It may lack the latest writes, so ask for it with target_session_attrs=standby or
+// [Options.SnapshotReplica].
 //
 // After a transaction of hours, VACUUM FULL vatwork_stores shrinks that small table in a moment. VACUUM FULL
 // vatwork_entries blocks all calls and queries while it runs.

@@ -78,7 +78,8 @@ func (x *storeCommand) withPostgres(ctx context.Context, use func(context.Contex
 	defer pool.Close()
 	// The nodes decide whether they accept a server without fsync.
 	db := postgres.New(pool, postgres.Options{
-		Store: x.name, AllowFsyncOff: true, SnapshotReplica: x.isReadOnly, Logger: slog.New(slog.NewTextHandler(x.log, nil)),
+		Store: x.name, AllowFsyncOff: true, SnapshotReplica: x.isReadOnly && choosesServer(x.address),
+		Logger: slog.New(slog.NewTextHandler(x.log, nil)),
 	})
 	if !x.isReadOnly {
 		if isInUse, err := db.IsInUse(ctx); err != nil {

@@ -43,6 +43,12 @@ func postgresConfig(address string) (*pgx.ConnConfig, error) {
 	return cfg, nil
 }
 
+// choosesServer reports whether target_session_attrs selects a type of server for an address. Only then is a replica the user's choice.
+func choosesServer(address string) bool {
+	cfg, err := parsePostgres(address)
+	return err == nil && cfg.ValidateConnect != nil
+}
+
 // parsePostgres is pgx.ParseConfig, with errors that quote no part of the address.
 func parsePostgres(address string) (*pgx.ConnConfig, error) {
 	cfg, err := pgx.ParseConfig(address)

@@ -131,7 +131,8 @@ func TestExportFromPostgres(t *testing.T) {
 		t.Cleanup(standby.Remove)
 		check(t, standby.Run("pg_basebackup", "-h", server.Folder, "-U", "vatwork", "-D", standby.Data(), "-R", "-c", "fast", "--no-sync"))
 		check(t, standby.Start())
-		if runSaved(t, exitOK, "may lack the latest writes", "export", "-", "--postgres", standby.Address()) != want {
+		runSaved(t, exitFailed, "target_session_attrs=standby", "export", "-", "--postgres", standby.Address())
+		if runSaved(t, exitOK, "may lack the latest writes", "export", "-", "--postgres", standby.Address()+" target_session_attrs=standby") != want {
 			t.Error("the export differs")
 		}
 		runSaved(t, exitFailed, "the server is a replica", "import", file, "--postgres", standby.Address())
