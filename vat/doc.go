@@ -173,7 +173,7 @@
 //	capnp.ErrorClient                        ref.Broken
 //
 // These have no direct counterpart in vatgen code:
-//   - [Vat.DialTwoParty], [Relay], package names and other APIs with a capnp.Client need [FromClient] and [ToClient].
+//   - [Vat.DialTwoParty], [Relay] and other APIs with a capnp.Client need [FromClient] and [ToClient].
 //   - Instead of pipelining as in answer.Account(), use the returned reference, or OpenEarly instead of Open if the
 //     result is a struct. A deeply nested reference can't be pipelined on, so make it a top-level result.
 //   - A proxied client stays proxied even after its host becomes reachable.

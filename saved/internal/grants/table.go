@@ -54,7 +54,7 @@ type object struct {
 // A family is in its object while it has accesses.
 type family struct {
 	accesses map[*access]bool
-	deriving lock.Lock // Holders take turns, or they could exceed references.MaxSaved together.
+	deriving lock.Lock // Holders take turns, or they could exceed link.MaxSaved together.
 }
 
 func (t *Table) objectLocked(id string) *object {
