@@ -26,9 +26,9 @@ type terms struct {
 //
 // Other calls fail as [Forbidden]. Without Only, all methods are allowed.
 //
-// Narrow fails for an empty list of names. Go can't tell a nil list from no names at all, so that allows all methods of
-// the interface: start a computed list with []string{}.
-func Only[S any, M ref.MethodKind](generated func([]M, S) []M, names ...string) Term {
+// Each of names is a string or a []string. Narrow fails if the lists are all empty or nil, so a missing permission never allows
+// the whole interface.
+func Only[S any, M ref.MethodKind](generated func([]M, S) []M, names ...any) Term {
 	return func(t *terms) {
 		t.allowed.Methods = append(t.allowed.Methods, capability.PickMethods(kernel.MethodsOf(generated, *new(S)), names)...)
 	}

@@ -54,13 +54,24 @@ const (
 	MaxMethodNameBytes = 256 // bytes in such a method's qualified name; beyond: narrowing fails
 )
 
-// PickMethods returns the methods with the given names, or all if names is nil. The MethodName of each result includes its interface, as
-// in "Greeter.greet".
+// PickMethods returns the methods with the given names, or all if there are no arguments. Each argument is a string or a []string.
+// The MethodName of each result includes its interface, as in "Greeter.greet".
 //
 // PickMethods reports no errors, because its callers are options. It returns methods without an InterfaceID instead, which CheckMethods refuses.
-func PickMethods(all []Method, names []string) (picked []capnp.Method) {
+func PickMethods(all []Method, arguments []any) (picked []capnp.Method) {
+	var names []string
+	for _, x := range arguments {
+		switch x := x.(type) {
+		case string:
+			names = append(names, x)
+		case []string:
+			names = append(names, x...)
+		default:
+			names = append(names, fmt.Sprintf("%v, a %[1]T instead of a string", x))
+		}
+	}
 	for _, m := range all {
-		if names == nil || slices.ContainsFunc(names, func(name string) bool { return isCalled(m, name) }) {
+		if arguments == nil || slices.ContainsFunc(names, func(name string) bool { return isCalled(m, name) }) {
 			short := m.InterfaceName[strings.LastIndexByte(m.InterfaceName, ':')+1:]
 			picked = append(picked, capnp.Method{InterfaceID: m.InterfaceID, MethodID: m.MethodID, MethodName: short + "." + m.MethodName})
 		}

@@ -348,10 +348,11 @@ func TestNarrowRefused(t *testing.T) {
 	inBank(t, func(b *bank) {
 		bob := b.at("bob").Vat
 		for want, term := range map[string]vat.Term{
-			`has no method "lok"`: vat.Only(vaultapi.WindowMethods, "look", "lok"),
+			`has no method "lok"`: vat.Only(vaultapi.WindowMethods, "look", []string{"lok"}),
+			"instead of a string": vat.Only(vaultapi.WindowMethods, nil),
 			"no method is given":  vat.Only(func(all []ref.Method, _ any) []ref.Method { return all }),
 			"MaxCalls(0)":         vat.MaxCalls(0),
-			"no empty list":       vat.Only(vaultapi.WindowMethods, []string{}...),
+			"no empty list":       vat.Only(vaultapi.WindowMethods, []string(nil)),
 			"at most 256":         vat.Only(func([]ref.Method, any) []ref.Method { return slices.Repeat(vaultapi.VisitorMethods(nil, nil), 257) }),
 		} {
 			_, _, err := vat.Narrow(b.Context(), bob, b.whole, term)
