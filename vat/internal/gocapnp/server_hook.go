@@ -27,7 +27,7 @@ func newServerClient(h *hook, object *clientObject) capnp.Client {
 
 	own, isUsed := object.own.AddRef()
 	if isUsed && EngineOf(own) == nil { // It may lead through another vat already.
-		h.server = capnpbugs.RedirectClient(own, snapshot)
+		capnpbugs.RedirectClient(own, snapshot, &h.server)
 	}
 	if !h.server.IsValid() {
 		h.adapter.After(turns.Func(own.Release))

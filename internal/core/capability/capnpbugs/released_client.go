@@ -47,7 +47,8 @@ func weakSnapshot(c capnp.Client) func() capnp.ClientSnapshot {
 func fulfillHook(hook capnp.ClientSnapshot, to capnp.Client) {
 	c, resolver := capnp.NewPromisedClient(new(capnp.ClientSnapshot))
 	defer c.Release()
-	unused := RedirectClient(c, hook)
+	var unused capnp.ClientSnapshot
+	RedirectClient(c, hook, &unused)
 	unused.Release()
 	resolver.Fulfill(to)
 }

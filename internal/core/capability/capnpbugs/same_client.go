@@ -7,17 +7,16 @@ package capnpbugs
 
 import "capnproto.org/go/capnp/v3"
 
-// RedirectClient makes c, and all clients that AddRef has made from it, lead to another hook. It returns the previous hook, which the caller
-// must release. With another version of go-capnp it does nothing, and returns an invalid snapshot.
-func RedirectClient(c capnp.Client, to capnp.ClientSnapshot) (previous capnp.ClientSnapshot) {
+// RedirectClient makes c, and all clients that AddRef has made from it, lead to another hook. It stores the former hook in previous before
+// any call can reach the new one, and the caller must release it. With another version of go-capnp it does nothing.
+func RedirectClient(c capnp.Client, to capnp.ClientSnapshot, previous *capnp.ClientSnapshot) {
 	if !isOn {
-		return previous
+		return
 	}
 	to = to.AddRef()
 	lock := clientLock.addr(&c)
 	lock.Lock()
 	defer lock.Unlock()
-	snapshotHook.set(&previous, clientHook.get(&c))
+	snapshotHook.set(previous, clientHook.get(&c))
 	clientHook.set(&c, snapshotHook.get(&to))
-	return previous
 }

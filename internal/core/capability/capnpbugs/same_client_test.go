@@ -1,6 +1,10 @@
 package capnpbugs
 
-import "testing"
+import (
+	"testing"
+
+	"capnproto.org/go/capnp/v3"
+)
 
 // TestRedirectClient lets one client lead to the hook of another.
 func TestRedirectClient(t *testing.T) {
@@ -10,7 +14,8 @@ func TestRedirectClient(t *testing.T) {
 	defer throughVat.Release()
 	s := throughVat.Snapshot()
 	defer s.Release()
-	before := RedirectClient(own, s)
+	var before capnp.ClientSnapshot
+	RedirectClient(own, s, &before)
 	defer before.Release()
 	if !own.IsSame(throughVat) {
 		t.Error("IsSame() = false after RedirectClient")
