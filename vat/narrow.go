@@ -152,8 +152,9 @@ func (g *Grant) ask(ctx context.Context, object ref.Ref, t terms) (narrowed ref.
 //
 // Revoke waits up to ten seconds for the host to confirm, and for every node that a tail call has reached. If one doesn't
 // answer, it fails as disconnected, so call it in [Retry]. If the host of a derived reference has crashed or is cut off, Revoke
-// succeeds when its lease has ended, within 20 seconds. That lease doesn't cover the host's tail calls to a third node: if the host can't
-// reach that node either, they can start until the node closes its session with the host.
+// succeeds when its lease has ended, within 20 seconds. But no lease stops a call at a third node. So once a host has
+// passed such calls on, as with [Tail], Revoke needs its answer, and fails for good if their session is lost. That error isn't
+// disconnected, and the reference is invalid nevertheless.
 //
 // A method that is called through the reference, such as a logout, can call Revoke with its own context. That context is then canceled,
 // so give Retry one from [context.WithoutCancel].

@@ -1,0 +1,98 @@
+package narrow
+
+import (
+	"context"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+)
+
+// A call that has crossed a branch can continue in a third vat: as a tail call, or on a result that is still a promise. No lease stops it
+// there, and only the host can cancel it. So the first such call of a lease waits until the parent knows, and from then on only the host
+// can confirm a revocation. If that host is lost, nobody can.
+//
+// The announcement covers all branches of a lease. One for each branch would make a shared object wait for a round trip with each new holder.
+
+var errLostForwarder = &rpc.Exception{Reason: "the host of a derived reference was lost, and calls that it has passed on to other nodes " +
+	"may still start there; repeating Revoke won't change that"}
+
+var (
+	_ engine.Lease = (*term)(nil)
+	_ engine.Lease = alsoTerm{}
+)
+
+// announce tells the parent that calls leave this vat.
+func (l *lease) announce() {
+	if !l.forwards {
+		l.forwards = true
+		l.renewSoon()
+	}
+}
+
+// isAnnounced reports whether the parent has answered the announcement. It needs no turn.
+func (l *lease) isAnnounced() bool {
+	select {
+	case <-l.mayForward:
+		return true
+	default:
+		return false
+	}
+}
+
+// AwaitForwarding implements engine.Lease.
+func (t *term) AwaitForwarding() error {
+	if l := t.lease; !l.isAnnounced() {
+		l.table.local.Loop.Do(turns.Func(l.announce))
+		select {
+		case <-l.mayForward:
+		case <-t.Done():
+		}
+	}
+	if t.Err() != nil { // The parent may have confirmed a revocation before it got the announcement.
+		return fault.ErrorOf(context.Cause(t))
+	}
+	return nil
+}
+
+// AwaitForwarding implements engine.Lease.
+func (a alsoTerm) AwaitForwarding() error {
+	if earlier, ok := a.Context.(engine.Lease); ok {
+		if err := earlier.AwaitForwarding(); err != nil {
+			return err
+		}
+	}
+	return a.term.AwaitForwarding()
+}
+
+// EndForwarding ends the leases whose calls have all begun or ended, and takes their announcements back. A closing vat calls it before it
+// aborts its sessions, so that its parents can still confirm revocations.
+func (t *Table) EndForwarding() {
+	t.local.Loop.Run(func() {
+		for parent, l := range t.leases {
+			if l.forwards && !l.hasPendingCalls() {
+				l.end(session.ErrShutdown)
+				release(callVat(parent, renewMethod, nil, nil, func(capnp.Struct, error) {}))
+			}
+		}
+	})
+}
+
+// hasPendingCalls reports whether a call that has crossed a branch of l may yet begin somewhere.
+func (l *lease) hasPendingCalls() bool {
+	for _, g := range l.guards {
+		if g.membrane.HasCanceled() {
+			return true
+		}
+		for call := range g.membrane.Calls() {
+			if !engine.WorkOf(call).BehindTailCalls().IsLongLived() {
+				return true
+			}
+		}
+	}
+	return false
+}
