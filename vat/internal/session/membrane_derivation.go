@@ -58,17 +58,18 @@ type RelayHost interface {
 }
 
 // mayLeave reports whether the calls on dest may continue in another vat, also behind a relay or another membrane's gate. A branch doesn't
-// check those, because its lease can't keep them from beginning there.
+// check those, because its lease can't keep them from beginning there. The same goes for a membrane that Rebinds them.
 func (m *Membrane) mayLeave(dest graph.Destination) bool {
 	if g, ok := graph.End(dest).(*gate); ok && g.membrane == m {
 		return false
 	}
-	switch last := Behind(dest, nil).(type) {
+	isRebound := false
+	switch last := Behind(dest, func(crossed *Membrane) { isRebound = isRebound || crossed.Rebinds }).(type) {
 	case *remote, *graph.Reference:
 		return true
 	case *Object:
 		relay, ok := last.Host.(RelayHost)
-		return ok && !relay.StaysHere()
+		return isRebound || ok && !relay.StaysHere()
 	}
 	return false
 }
