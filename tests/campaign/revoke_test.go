@@ -3,6 +3,7 @@ package campaign
 import (
 	"context"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -15,7 +16,7 @@ import (
 	"github.com/vatwork/vatwork/vat/kernel"
 )
 
-// revokeWithin bounds one vat.Retry of Revoke.
+// revokeWithin bounds one vat.Retry of Revoke, unless hosts pass calls on.
 const revokeWithin = 20 * time.Second
 
 // logins has a client use references that have come through narrowed ones, and revokes those during faults. The sequence of a call names its
@@ -30,8 +31,9 @@ type logins struct {
 	ran       int
 }
 
-// checkRevoke checks that no method starts, and none that is running goes on, after Revoke has returned nil.
-func checkRevoke(t *testing.T, sim *nodetest.Simulation) {
+// checkRevoke checks that no method starts, and none that is running goes on, after Revoke has returned nil. With pipelines,
+// the hosts pass calls on to each other, so Revoke may report that it has lost one of them.
+func checkRevoke(t *testing.T, sim *nodetest.Simulation, pipelines bool) {
 	ctx, r := t.Context(), rand.New(rand.NewPCG(sim.Rand().Uint64(), 0))
 	l := &logins{t: t, sim: sim, hosts: []string{"a", "b"}, isRevoked: map[string]bool{}}
 	for _, name := range l.hosts {
@@ -53,18 +55,20 @@ func checkRevoke(t *testing.T, sim *nodetest.Simulation) {
 		load, stop := context.WithCancel(ctx)
 		var workers sync.WaitGroup
 		for _, route := range []string{"a", "b", "ab", "ba"} {
-			workers.Go(func() { l.use(load, client, login, route) })
+			workers.Go(func() { l.use(load, client, login, route, pipelines) })
 		}
 		time.Sleep(time.Duration(r.IntN(3000)) * time.Millisecond)
 		revokeFaults[fault](l, l.hosts[r.IntN(len(l.hosts))])
 		time.Sleep(time.Duration(r.IntN(3000)) * time.Millisecond)
 
 		began := time.Now()
-		if err := vat.Retry(ctx, func() error { return grant.Revoke(ctx) }); err != nil || time.Since(began) > revokeWithin {
+		err = vat.Retry(ctx, func() error { return grant.Revoke(ctx) })
+		isLost := pipelines && err != nil && strings.Contains(err.Error(), "the host of a derived reference was lost")
+		if err != nil && !isLost || !pipelines && time.Since(began) > revokeWithin {
 			t.Errorf("revocation: login %s: %v after %v", login, err, time.Since(began))
 		}
 		l.mu.Lock()
-		l.isRevoked[login] = true
+		l.isRevoked[login] = err == nil
 		l.mu.Unlock()
 		time.Sleep(3 * time.Second)
 		sim.Heal()
@@ -88,12 +92,15 @@ var revokeFaults = []func(l *logins, host string){
 }
 
 // use gets an object of the last node of route by way of the others, and keeps calls queued there.
-func (l *logins) use(ctx context.Context, client *vatwork.Client, login, route string) {
+func (l *logins) use(ctx context.Context, client *vatwork.Client, login, route string, pipelines bool) {
 	service, err := vatwork.Lookup[api.Service](ctx, client, login)
 	if err != nil {
 		return
 	}
 	x := service.Elsewhere(ctx, route)
+	if !pipelines && x.Resolve(ctx) != nil {
+		return
+	}
 	var calls sync.WaitGroup
 	for i := uint32(0); ctx.Err() == nil; i++ {
 		calls.Go(func() { _, _ = x.Call(ctx, login, i) })
@@ -137,5 +144,9 @@ func (s loginService) Call(ctx context.Context, login string, number uint32) (ui
 func TestRevoke(t *testing.T) {
 	longtests.Extra(t)
 	longtests.QuickSeeds(t, 1)
-	nodetest.Simulate(t, checkRevoke)
+	for name, pipelines := range map[string]bool{"resolved": false, "pipelined": true} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) { checkRevoke(t, sim, pipelines) })
+		})
+	}
 }
