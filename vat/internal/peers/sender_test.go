@@ -22,6 +22,7 @@ func TestUrgency(t *testing.T) {
 		{"Release", rpc.Message{Kind: rpc.Release}, canWait},
 		{"Return of a Provide", rpc.Message{Kind: rpc.Return, ID: 3}, canWait},
 		{"ThirdPartyAnswer", rpc.Message{Kind: rpc.ThirdPartyAnswer}, canWait},
+		{"ThirdPartyAnswer that replaces a marker", rpc.Message{Kind: rpc.ThirdPartyAnswer, MayLead: true}, leads},
 		{"Return to a forwarder", rpc.Message{Kind: rpc.Return, Returns: rpc.ResultsSentElsewhere}, canWait},
 		{"Return of a call without results", rpc.Message{Kind: rpc.Return, ID: 3, NoFinishNeeded: true}, urgent},
 		{"Return of a forwarded call without results", rpc.Message{Kind: rpc.Return, ID: 1<<30 | 3}, urgent},
