@@ -260,6 +260,62 @@ func TestHooksSeeRetriedCallOnce(t *testing.T) {
 	}
 }
 
+// A reference keeps its interceptors when it is converted, and when it gets more.
+func TestInterceptorsStayWithReference(t *testing.T) {
+	var seen []string
+	named := func(name string) vat.ClientInterceptor {
+		return func(ctx context.Context, _ vat.ClientCall, next nextFunc) error {
+			seen = append(seen, name)
+			return next(ctx)
+		}
+	}
+	p := newPair(t, &shop{greet: polite}, vat.Config{ClientInterceptors: []vat.ClientInterceptor{named("vat")}})
+	client := vat.Intercept(p.client, vat.ToClient(p.client, p.shop), named("inner"))
+	defer client.Release()
+	for _, tt := range []struct {
+		name, want string
+		x          ref.Ref
+	}{
+		{"converted", "inner vat", vat.FromClient[ref.Ref](p.client, client.AddRef())},
+		{"nested", "outer inner vat", vat.Intercept(p.client, vat.Intercept(p.client, p.shop, named("inner")), named("outer"))},
+		{"nested client", "outer inner vat", vat.FromClient[ref.Ref](p.client, vat.Intercept(p.client, client.AddRef(), named("outer")))},
+	} {
+		seen = nil
+		if _, err := callGreet(t.Context(), tt.x, ""); err != nil || strings.Join(seen, " ") != tt.want {
+			t.Errorf("%s: greet() = %v, through %v, want %s", tt.name, err, seen, tt.want)
+		}
+	}
+}
+
+// No item follows one that an interceptor has refused, until the program starts over.
+func TestRefusedItemFailsStream(t *testing.T) {
+	intercepted(t, func(t *testing.T) (*shop, vat.ClientInterceptor, func(ref.Ref)) {
+		var written []byte
+		s := &shop{write: func(data []byte) error { written = append(written, data...); return nil }}
+		errQuota, calls := errors.New("over the quota"), 0
+		quota := func(ctx context.Context, _ vat.ClientCall, next nextFunc) error {
+			if calls++; calls == 2 {
+				return errQuota
+			}
+			return next(ctx)
+		}
+		return s, quota, func(x ref.Ref) {
+			upload := func() error {
+				for _, b := range []byte("abc") {
+					_ = callWrite(t.Context(), x, []byte{b})
+				}
+				return x.WaitStreaming(t.Context())
+			}
+			if err := upload(); !errors.Is(err, errQuota) || string(written) != "a" {
+				t.Errorf("WaitStreaming() = %v, after the items %q", err, written)
+			}
+			if err := upload(); err != nil || string(written) != "aabc" {
+				t.Errorf("the second WaitStreaming() = %v, after the items %q", err, written)
+			}
+		}
+	})
+}
+
 // Messages in a series share memory. A server interceptor that keeps one must not see or run a later one in its place.
 func TestServerInterceptorKeepsMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -70,21 +70,17 @@ func As[C any](e *Engine, r *Ref) (x C) {
 	return convertClient[C](r.Client(e))
 }
 
-// ClientAs converts c to a C, and takes ownership of c.
+// ClientAs converts c to a C with the same interceptors, and takes ownership of c.
 func ClientAs[C any](e *Engine, c capnp.Client) (x C) {
-	if _, ok := any(&x).(setter); ok {
-		return As[C](e, FromClient(e, c))
+	if _, ok := any(&x).(setter); !ok {
+		return convertClient[C](c)
 	}
-	return convertClient[C](c)
-}
-
-// InterceptedAs is like ClientAs, for a client whose calls go through around. So do those on the result.
-func InterceptedAs[C any](e *Engine, c capnp.Client, around AroundSend) C {
-	x := ClientAs[C](e, c)
-	if r := RefIn(x); r != nil {
-		r.Intercept(around)
+	source := e.converter().RefOf(c)
+	r := FromClient(e, c)
+	if source != nil {
+		r.around = source.around
 	}
-	return x
+	return As[C](e, r)
 }
 
 // ToClient returns a client for x. The caller must release it. If e is nil, the client belongs to the vat of x.

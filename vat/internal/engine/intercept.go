@@ -22,8 +22,17 @@ import (
 // An AroundSend is a chain of client interceptors: see vat.ClientInterceptor.
 type AroundSend func(ctx context.Context, m capnp.Method, kind CallKind, next func(context.Context) error) error
 
-// Intercept sets the interceptors of r, which nobody else has yet.
-func (r *Ref) Intercept(around AroundSend) { r.around = around }
+// Intercept sets the interceptors of r, which nobody else has yet, to around, followed by those of inner. inner may be null.
+func (r *Ref) Intercept(around AroundSend, inner *Ref) {
+	r.around = around
+	if inner == nil || inner.around == nil {
+		return
+	}
+	rest := inner.around
+	r.around = func(ctx context.Context, m capnp.Method, kind CallKind, next func(context.Context) error) error {
+		return around(ctx, m, kind, func(ctx context.Context) error { return rest(ctx, m, kind, next) })
+	}
+}
 
 // A layer says which interceptors a call has passed.
 type layer uint8
