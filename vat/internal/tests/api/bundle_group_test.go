@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,6 +13,9 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/relay"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
@@ -114,4 +118,38 @@ func TestBalancedMessagesAtStop(t *testing.T) {
 			t.Errorf("of 14 messages and the ballast, the members have run %v, and %d are dead letters", ran, dead)
 		}
 	})
+}
+
+// TestMessagesFollowPinnedStream has the only member of a group in slot 2. A stream is pinned to slot 1, so while it has open items,
+// the messages of other references have to take that slot, too.
+func TestMessagesFollowPinnedStream(t *testing.T) {
+	onBusyLink(t, func(l *busyLink) {
+		member := l.sink(func(context.Context, capnp.Struct) error { time.Sleep(time.Second); return nil })
+		own, r := vat.NewRelayWith[files.Sink](l.bob, vat.RelayConfig{Name: "group", Distribute: func() capnp.Client { return capnp.Client{} }})
+		defer r.End(gameOver)
+		defer own.Release()
+		x := (*relay.Relay)(r)
+		var slots []uint8 // belongs to the loop
+		group := &flow.Group{At: func(slot uint8) graph.Destination {
+			slots = append(slots, slot)
+			return engine.RefIn(member.Ref).DestinationFor(x.Engine())
+		}}
+		group.SetMembers([]flow.Member{{ID: "only", Slot: 2}})
+		x.SetGroup(group)
+		other := files.Sink{Ref: x.RefIfUsed()}
+		defer other.Release()
+
+		for range 5 { // With these in flight, further messages are bundled.
+			l.check(other.Write(l.oneWay, nil))
+		}
+		l.check(own.Write(l.Context(), nil))
+		l.check(other.Write(l.oneWay, nil))
+		l.check(own.WaitStreaming(l.Context()))
+		time.Sleep(time.Minute)
+		x.Engine().Loop.Run(func() {
+			if want := []uint8{2, 2, 2, 2, 2, 1, 1}; !slices.Equal(slots, want) {
+				t.Errorf("the messages took the slots %v, want %v", slots, want)
+			}
+		})
+	}, nil, nil)
 }

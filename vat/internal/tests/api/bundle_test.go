@@ -386,6 +386,60 @@ func TestOperatorStopsBundledMessage(t *testing.T) {
 	}
 }
 
+// A closingSubscriber reports its Shutdown.
+type closingSubscriber struct {
+	ticker.SubscriberServer
+	isClosed *atomic.Bool
+}
+
+func (s closingSubscriber) Shutdown() { s.isClosed.Store(true) }
+
+// TestDroppedMessageReleasesReferences cancels a queued message that has the last reference to an object. That object shuts down
+// without waiting for the garbage collector.
+func TestDroppedMessageReleasesReferences(t *testing.T) {
+	withAndWithoutBundles(t, func(l *busyLink) {
+		own, err := vat.Spawn[greeting.Greeter](l.vat, func(all []ref.Method, x waitingTicker) []ref.Method {
+			return ticker.TickerMethods(ticker.SubscriberMethods(all, x), x)
+		}, func() waitingTicker { return waitingTicker{l.troupe} })
+		l.check(err)
+		var isClosed atomic.Bool
+		x, passed := l.atBob(own), ticker.NewSubscriber(closingSubscriber{isClosed: &isClosed})
+		send(l.troupe, x, 0)
+		l.check(ticker.Ticker(x).Subscribe(l.oneWay, passed))
+		passed.Release()
+		l.stopMessage(l.vat, "answer")
+		if time.Sleep(100 * time.Millisecond); !isClosed.Load() {
+			l.Error("the dropped message still holds its reference")
+		}
+		time.Sleep(time.Minute)
+	}, nil, nil)
+}
+
+// TestActorLeavesReturnsToLoop holds the turn that sends the first Return of five one-way messages. The actor runs the others
+// meanwhile, so their Returns can share a write.
+func TestActorLeavesReturnsToLoop(t *testing.T) {
+	onBusyLink(t, func(l *busyLink) {
+		var ran atomic.Int32
+		begin, resume := make(chan struct{}), make(chan struct{})
+		x := l.sink(func(context.Context, capnp.Struct) error {
+			<-begin
+			ran.Add(1)
+			return nil
+		})
+		for range 5 {
+			l.check(x.Write(l.oneWay, make([]byte, rpc.MaxLargeBytes))) // too large for a batch
+		}
+		time.Sleep(time.Second)
+		replace := l.vat.Observe(vat.Observer{Messages: []rpccp.Message_Which{rpccp.Message_Which_return}, Tap: func(vat.TapEvent) { <-resume }})
+		defer replace(vat.Observer{})
+		defer close(resume)
+		close(begin)
+		if synctest.Wait(); ran.Load() != 5 {
+			l.Errorf("the actor has run %d of 5 messages", ran.Load())
+		}
+	}, nil, nil)
+}
+
 // TestOperatorCancelsBundledMessage has the sender learn of it at once, although the method goes on.
 func TestOperatorCancelsBundledMessage(t *testing.T) {
 	withAndWithoutBundles(t, func(l *busyLink) {
