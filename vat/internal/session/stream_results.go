@@ -36,7 +36,8 @@ func (w *withheld) Release()                {}
 func (w *withheld) Put(msg graph.Message) {
 	call := msg.(*Call)
 	outer := call.Results
-	if call.isOver() {
+	// If an item has just failed, the destination refuses the inner call. The caller then gets that item's own error, once.
+	if (outer.state != responseOpen || call.IsMessage()) && call.isOver() {
 		return
 	}
 	outer.enter()

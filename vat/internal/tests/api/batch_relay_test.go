@@ -271,3 +271,25 @@ func TestItemsOfBatchContinueTheirStream(t *testing.T) {
 		s.wantEnd(vat.StreamMoved)
 	})
 }
+
+// TestCallRacesWithCancellation has the turn of a call follow that of its stream's cancellation, before the item has ended. The call
+// reports the item's own error, once.
+func TestCallRacesWithCancellation(t *testing.T) {
+	onRelayedStream(t, func(s *relayedStream) {
+		ctx, cancel := context.WithCancel(s.Context())
+		s.tape.before = func(ctx context.Context, _ byte) error { <-ctx.Done(); return ctx.Err() }
+		s.write(ctx, 1, 1)
+		time.Sleep(time.Second)
+		var call sync.WaitGroup
+		callsWhileBusy(s.troupe, s.bob, s.target, func() {
+			cancel()
+			synctest.Wait()
+			call.Go(func() {
+				s.wantEnd(context.Canceled)
+				s.wantEnd(nil)
+			})
+			synctest.Wait()
+		})
+		call.Wait()
+	})
+}
