@@ -41,21 +41,36 @@ type OnStall func(ctx context.Context, object ref.Ref, stalled time.Duration) (k
 // object that is silent for the time of patience, or begins no call for that long. In the latter case, onStall can extend the wait
 // by the same time, unless it is nil. The function reports whether the calls have begun or failed.
 func Begun(ctx context.Context, object ref.Ref, patience time.Duration, onStall OnStall) (wait func() bool) {
-	ctx, cancel := context.WithCancel(ctx)
-	answered := ref.Later(ref.Begin(ctx, object, &capability.Barrier, capnp.ObjectSize{}, 0), func(ref.Reader) {})
+	queued, cancel := context.WithCancel(ctx)
+	answered := ref.Later(ref.Begin(queued, object, &capability.Barrier, capnp.ObjectSize{}, 0), func(ref.Reader) {})
 	object = kernel.Copy(object)
 	return func() bool {
 		var watching sync.WaitGroup
 		watching.Go(func() {
 			defer cancel()
-			awaitStall(ctx, object, patience, onStall)
+			awaitStall(queued, object, patience, onStall)
 		})
 		_ = answered() // The method is unimplemented.
-		isAnswered := ctx.Err() == nil
+		isAnswered := queued.Err() == nil
 		cancel()
 		watching.Wait()
+		if isAnswered && onStall != nil {
+			awaitHeld(ctx, object, patience, onStall)
+		}
 		object.Release()
 		return isAnswered
+	}
+}
+
+// awaitHeld is for the calls that have stepped out of the queue to wait for stream items, so that the barrier has passed them.
+func awaitHeld(ctx context.Context, object ref.Ref, patience time.Duration, onStall OnStall) {
+	for stalled, keepsWaiting := time.Duration(0), true; keepsWaiting; stalled += patience {
+		period, cancel := withLimit(ctx, patience)
+		keepsWaiting = onStall(period, object, stalled)
+		if keepsWaiting {
+			<-period.Done()
+		}
+		cancel()
 	}
 }
 
@@ -94,8 +109,8 @@ func withLimit(ctx context.Context, d time.Duration) (context.Context, context.C
 	}
 }
 
-// Withdraw fails this vat's calls and one-way messages with a route that an object has yet to begin, or only counts them. Stream
-// items stay, and so do messages at a stopping vat. It returns how many calls and messages are left, or 0 if that vat doesn't answer.
+// Withdraw fails this vat's calls, one-way messages and stream items with a route that an object has yet to begin, or only counts them.
+// Messages and items stay at a stopping vat. It returns how many are left, or 0 if that vat doesn't answer.
 func Withdraw(ctx context.Context, object ref.Ref, route uint32, onlyCounts bool) (count uint32) {
 	c := ref.Begin(ctx, object, &capability.Withdraw, capability.WithdrawSize, 0)
 	capability.WithdrawParams{Route: route, OnlyCounts: onlyCounts}.Write(c.Params().Raw())

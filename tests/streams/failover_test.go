@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/internal/follow"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
@@ -216,6 +218,95 @@ func TestStreamLeavesStuckObject(t *testing.T) {
 			w.Error("the next item waits for the stuck one")
 		}
 	})
+}
+
+// TestMoveKeepsOrderOfQueuedItems moves a name while items wait behind a slow one. They run before the next host's, or else fail.
+func TestMoveKeepsOrderOfQueuedItems(t *testing.T) {
+	for name, c := range map[string]struct {
+		takes              time.Duration
+		stops, isWithdrawn bool
+	}{
+		"busy":     {takes: 2500 * time.Millisecond},
+		"stalled":  {takes: 7 * time.Second, isWithdrawn: true},
+		"stopping": {takes: 7 * time.Second, stops: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+				ctx, former, next, begun := t.Context(), sim.Start("former"), sim.Start("next"), make(chan byte, 20)
+				write := func(_ context.Context, data []byte) error {
+					if begun <- data[0]; data[0] == 2 {
+						time.Sleep(c.takes)
+					}
+					return nil
+				}
+				fixture.Check(t, vatwork.Publish(ctx, former, "log", files.SinkFunc(write), vatwork.AsStandby()))
+				x := vatwork.Find[files.Sink](next, "log")
+				for n := byte(1); n < 20; n++ {
+					if fixture.Check(t, x.Write(ctx, []byte{n})); n == 1 {
+						time.Sleep(time.Second) // Later items can travel in batches.
+					}
+				}
+				if c.stops {
+					go former.Close()
+				}
+				fixture.Check(t, vatwork.Publish(ctx, next, "log", files.SinkFunc(write), vatwork.InGroup()))
+				time.Sleep(500 * time.Millisecond)
+				err := errors.Join(x.Write(ctx, []byte{20}), x.WaitStreaming(ctx))
+				time.Sleep(c.takes)
+				var order []byte
+				for len(begun) > 0 {
+					order = append(order, <-begun)
+				}
+				if !slices.IsSorted(order) || (err != nil) != c.isWithdrawn || (len(order) < 20) != c.isWithdrawn {
+					t.Errorf("the items began in the order %v, and the stream's error is %v", order, err)
+				}
+			})
+		})
+	}
+}
+
+// A concurrentLog's items call Go, and take some time. Its calls record that they have begun.
+type concurrentLog struct {
+	twoparty.UploadServer
+	takes time.Duration
+	begun chan uint32
+}
+
+func (l concurrentLog) Write(ctx context.Context, n uint32) error {
+	l.begun <- n
+	vat.Go(ctx)
+	time.Sleep(l.takes)
+	return nil
+}
+
+func (concurrentLog) Done(context.Context) (uint32, error) { return 0, nil }
+
+// TestMoveKeepsOrderOfHeldCalls moves a name while a call waits for a running item, and a message waits behind that call.
+func TestMoveKeepsOrderOfHeldCalls(t *testing.T) {
+	for takes, want := range map[time.Duration][]uint32{2 * time.Second: {1, 2, 3}, 7 * time.Second: {1, 3}} {
+		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+			ctx, former, next, log := t.Context(), sim.Start("former"), sim.Start("next"), concurrentLog{takes: takes, begun: make(chan uint32, 3)}
+			fixture.Check(t, vatwork.Publish(ctx, former, "log", twoparty.NewUpload(log), vatwork.AsStandby()))
+			u := vatwork.Find[twoparty.Upload](next, "log")
+			fixture.Check(t, u.Write(ctx, 1))
+			done := vat.Start(ctx, func(ctx context.Context) error { return errorOfDone(ctx, u) })
+			fixture.Check(t, u.Write(vat.OneWay(ctx), 2))
+			time.Sleep(100 * time.Millisecond)
+			fixture.Check(t, vatwork.Publish(ctx, next, "log", twoparty.NewUpload(log), vatwork.InGroup()))
+			time.Sleep(500 * time.Millisecond)
+			fixture.Check(t, u.Write(vat.OneWay(ctx), 3))
+			err := done()
+			time.Sleep(3 * takes)
+			var order []uint32
+			for len(log.begun) > 0 {
+				order = append(order, <-log.begun)
+			}
+			dead := int(next.Vat().DeadLetters())
+			if !slices.Equal(order, want) || dead != 3-len(want) || errors.Is(err, vat.NotRun) != (dead > 0) {
+				t.Errorf("the calls began in the order %v, with %d dead letters, and Done returned %v; want %v", order, dead, err, want)
+			}
+		})
+	}
 }
 
 // TestAnnouncedMoveKeepsOrder stops the host on a lossy network, so that its answers are late. All items and one-way messages

@@ -155,7 +155,7 @@ func TestStopDeliversClosedTopic(t *testing.T) {
 }
 
 // It doesn't wait for a page that has stopped reading a closed topic, or for the endless topic that a method goes on to. It reports
-// the backlog of a page that is still reading.
+// the backlog.
 func TestStopEndsEndlessSubscription(t *testing.T) {
 	for _, isFrozen := range []bool{false, true} {
 		inScenesAt(t, places[4:], func(s *scene) {
@@ -173,19 +173,42 @@ func TestStopEndsEndlessSubscription(t *testing.T) {
 				return taking(100*time.Millisecond)(ctx, value)
 			})
 			const most = 5 * time.Second // two for the history, one for the page's next answer, and one for the backlog
-			if isFrozen {
-				s.stopWebServer(most)
-				return
-			}
 			began := time.Now()
 			if err := s.from.(*vatwork.Node).Close(); !strings.Contains(fmt.Sprint(err), "values were dropped") || time.Since(began) > most {
 				s.Errorf("Close() = %v after %v, want a count of dropped values within %v", err, time.Since(began), most)
 			}
-			if n := len(r.values()); n < 20 {
+			if n := len(r.values()); !isFrozen && n < 20 {
 				s.Errorf("the page has %d values, want the history's 20", n)
 			}
 		})
 	}
+}
+
+// A page takes over a second for each value of another node's topic. The stop of its web server counts the values that it never gets.
+func TestStopReportsBacklogOfSlowPage(t *testing.T) {
+	for _, isClosed := range []bool{false, true} {
+		inScenesAt(t, places[4:], func(s *scene) {
+			topic := new(vat.Topic[uint32])
+			s.offer(topic)
+			s.subscribe(taking(1500 * time.Millisecond))
+			if publish(topic, countTo(200)); isClosed {
+				topic.Close(nil)
+			}
+			fixture.WantError(s.T, s.from.(*vatwork.Node).Close(), "values were dropped")
+		})
+	}
+}
+
+// A frozen page has been sent all values of a closed topic. The stop doesn't wait for its answers.
+func TestStopLeavesPageWithoutBacklog(t *testing.T) {
+	inOneWayScenesAt(t, places[4:], func(s *scene) {
+		topic := new(vat.Topic[uint32])
+		s.offer(topic)
+		s.subscribe(taking(time.Hour))
+		publish(topic, countTo(20))
+		topic.Close(nil)
+		s.stopWebServer(5 * time.Second)
+	})
 }
 
 // The values that a frozen page hasn't answered, or had no room for, are reported.

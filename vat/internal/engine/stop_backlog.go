@@ -15,9 +15,8 @@ type Backlog interface {
 	// longer would take the time of the stopping vat's own services and Shutdown methods. Like Flush, it fixes the backlog's end.
 	Left() (values int, hasTime bool)
 
-	// End fails the subscription as disconnected, without blocking. One that is about to end by itself may finish, unless the stop has
-	// counted values as dropped.
-	End(hasDropped bool)
+	// End fails the subscription as disconnected, without blocking. One that is about to end by itself may finish, unless isForced.
+	End(isForced bool)
 }
 
 // backlogs has the subscriptions of a vat's running methods. An Incoming has no room for them in its size class.
@@ -66,12 +65,13 @@ func (e *Engine) Flush(w Work) (isDone bool) {
 }
 
 // EndSubscriptions ends the subscriptions of a method that IsSubscribed, in a turn. The stop repeats that until they are gone, and
-// then the method is ordinary work again, unless it has called UntilShutdown. If flushes is true, the subscribers first get time for their
-// backlogs, and the rest is counted. If the method is at a peer, the next question to that peer passes the request on.
-func (e *Engine) EndSubscriptions(w Work, flushes bool) (dropped int) {
+// then the method is ordinary work again, unless it has called UntilShutdown. The subscribers first get time for their backlogs, and the
+// rest is counted. If isReading is false, they may never answer, so a closed topic doesn't wait for the messages that it has sent. If the
+// method is at a peer, the next question to that peer passes the request on.
+func (e *Engine) EndSubscriptions(w Work, isReading bool) (dropped int) {
 	m := w.at.at
 	if m == nil {
-		w.Results.EndSubscriptions(flushes)
+		w.Results.EndSubscriptions(isReading)
 		return 0
 	}
 	own := e.drain.backlogs.list(m)
@@ -84,19 +84,17 @@ func (e *Engine) EndSubscriptions(w Work, flushes bool) (dropped int) {
 	if e.IsDraining() { // This vat's own stop ends them, after their backlog.
 		return 0
 	}
-	if flushes { // They end together, because the method may cancel the others when one ends.
-		isFlushing := false
-		for _, b := range own {
-			values, hasTime := b.Left()
-			dropped, isFlushing = dropped+values, isFlushing || values > 0 && hasTime
-		}
-		if isFlushing {
-			return 0
-		}
+	isFlushing := false
+	for _, b := range own {
+		values, hasTime := b.Left()
+		dropped, isFlushing = dropped+values, isFlushing || values > 0 && hasTime
+	}
+	if isFlushing { // They end together, because the method may cancel the others when one ends.
+		return 0
 	}
 	m.lifetime.CompareAndSwap(longLived, unsubscribed)
 	for _, b := range own {
-		b.End(dropped > 0)
+		b.End(dropped > 0 || !isReading)
 	}
 	return dropped
 }

@@ -57,6 +57,13 @@ func (w Work) Count() int {
 	if w.parcel != nil {
 		return w.parcel.count()
 	}
+	if w.Results != nil {
+		if c := w.Results.Place().Call; c != nil {
+			if p, isBatch := c.Owner.(*peerBatch); isBatch {
+				return int(p.left.Load())
+			}
+		}
+	}
 	return 1 + w.others
 }
 

@@ -78,7 +78,7 @@ func (c *workCounter) countOrphan(a *answer) {
 }
 
 // AbortedCallbacks returns the results of the peers' calls that the stop would wait for, if they weren't callbacks of calls that it aborts.
-// It leaves out stream items and the runtime's own calls: a download fails with the call that has asked for it.
+// It leaves out the runtime's own calls. Stream items count, because the call that has passed their object may still succeed.
 func (v *Core) AbortedCallbacks() (all []*Response) {
 	callbacks, isSeen := map[*Session][]graph.Destination{}, map[*Response]bool{}
 	for _, s := range v.sessions {
@@ -88,7 +88,7 @@ func (v *Core) AbortedCallbacks() (all []*Response) {
 		s.answers.each(func(_ uint32, a *answer) {
 			r := a.chargedResponse()
 			isAborted := r != nil && r.charge != nil && !isSeen[r] && a.isWork(nil) && !a.isWork(callbacks[r.charge.session])
-			if isAborted && !a.response.call.IsMessage() && !a.method.IsRuntime() {
+			if isAborted && !a.method.IsRuntime() {
 				all, isSeen[r] = append(all, r), true
 			}
 		})

@@ -17,11 +17,11 @@ func (r *Response) IsSubscribed() bool {
 	return q != nil && q.marks&isSubscribed != 0
 }
 
-// EndSubscriptions adds the call of r, which IsSubscribed, to Session.Ending. If flushes is true, it also joins Session.EndingPassed.
-func (r *Response) EndSubscriptions(flushes bool) {
+// EndSubscriptions adds the call of r, which IsSubscribed, to Session.Ending. It is in Session.EndingPassed while isReading.
+func (r *Response) EndSubscriptions(isReading bool) {
 	q := r.Place().question
-	q.marks |= isEnding
-	if flushes {
+	q.marks = q.marks&^isPassed | isEnding
+	if isReading {
 		q.marks |= isPassed
 	}
 }
@@ -29,7 +29,7 @@ func (r *Response) EndSubscriptions(flushes bool) {
 // Ending returns the questions whose subscriptions the peer has yet to end.
 func (s *Session) Ending() []uint32 { return s.marked(isSubscribed | isEnding) }
 
-// EndingPassed returns those of them whose subscribers get time for their backlogs.
+// EndingPassed returns those of them whose subscribers aren't pages that have stopped answering.
 func (s *Session) EndingPassed() []uint32 { return s.marked(isSubscribed | isEnding | isPassed) }
 
 // marked returns the questions in flight that have all the given marks.

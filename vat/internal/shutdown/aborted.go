@@ -18,8 +18,8 @@ func (r *run) countCallbacks(ofActors bool) {
 	}
 	r.loop.RunAfter(func() {
 		for _, results := range r.core.AbortedCallbacks() {
-			if engine.WorkOf(results).IsAtActor() == ofActors {
-				r.aborted++
+			if w := engine.WorkOf(results); w.IsAtActor() == ofActors {
+				r.aborted += w.Count()
 			}
 		}
 	})

@@ -52,12 +52,11 @@ func (q *Sequence) isAnswering(page capability.Page) bool {
 }
 
 // cancelPageSubscriptions fails the calls of pageSubscriptions. The pages subscribe again at another node. A method that hasn't
-// asked to be canceled loses only its subscriptions, unless it is waiting for a stalled page to take the rest of a closed topic.
-// A page that is still taking values gets time for its backlog. One that has stopped answering has failed by itself.
+// asked to be canceled loses only its subscriptions. These end first, so that their topics count the values that are left.
 func (q *Sequence) cancelPageSubscriptions() {
 	q.loop.Run(func() {
 		for _, w := range q.pageSubscriptions().calls {
-			if w.IsSubscribed() && !w.IsFinite() {
+			if w.IsSubscribed() {
 				q.engine.EndSubscriptions(w, q.isAnswering(w.Page))
 			} else {
 				w.Cancel(errStopping.AfterRun())

@@ -20,7 +20,7 @@ type statusRequest struct {
 	flushes       bool // Flush them. The caller doesn't wait for values that are published later.
 
 	ending []uint32 // End the subscriptions of these calls.
-	passed []uint32 // Those of them that first get a second for their backlog: see Session.EndingPassed.
+	passed []uint32 // Those of them whose subscribers still answer: see Session.EndingPassed.
 }
 
 // A statusReply is the results of rpc.DrainStatus.
