@@ -19,6 +19,9 @@ import (
 //
 // Sending or encoding the struct fails if the fields came from a guest or a page, if they hold a reference, or if the program has set
 // another member of one of the struct's unions. [WithoutNewer] drops them.
+//
+// If a builder such as capnpc-go's has set two members of a union in turn, what remains of the first counts as such a field. A newer
+// schema can turn the second member into a group that uses the same space.
 type Newer string
 
 // String hides the content, which may be secret.
