@@ -158,3 +158,25 @@ func TestOnlyFirstTailCallNeedsGrantingNode(t *testing.T) {
 		revoke(t, grant)
 	})
 }
+
+// TestFirstTailCallEndsWithItsCaller expects that a call which has timed out no longer blocks the object's other callers.
+func TestFirstTailCallEndsWithItsCaller(t *testing.T) {
+	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
+		x, grant := w.derive(ctx, api.NewReceiver(forwarder{next: w.carolAt(ctx, "dave")}))
+		bystander := must(vatwork.Lookup[api.Receiver](ctx, w.alice, "host"))
+		w.pause("bob", 5*time.Second)
+		time.Sleep(time.Millisecond)
+		if err := call(ctx, x, 1); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the first tail call: %v", err)
+		}
+		if err := call(ctx, bystander, 2); err != nil {
+			t.Errorf("the bystander: %v", err)
+		}
+		time.Sleep(5 * time.Second)
+		check(call(ctx, x, 3))
+		if got := w.record(); !slices.Equal(got, []uint32{2, 3}) {
+			t.Errorf("got %v, want [2 3]", got)
+		}
+		revoke(t, grant)
+	})
+}

@@ -45,12 +45,14 @@ func (l *lease) isAnnounced() bool {
 }
 
 // AwaitForwarding implements engine.Lease.
-func (t *term) AwaitForwarding() error {
+func (t *term) AwaitForwarding(ctx context.Context) error {
 	if l := t.lease; !l.isAnnounced() {
 		l.table.local.Loop.Do(turns.Func(l.announce))
 		select {
 		case <-l.mayForward:
 		case <-t.Done():
+		case <-ctx.Done():
+			return fault.CallerError(ctx)
 		}
 	}
 	if t.Err() != nil { // The parent may have confirmed a revocation before it got the announcement.
@@ -60,13 +62,13 @@ func (t *term) AwaitForwarding() error {
 }
 
 // AwaitForwarding implements engine.Lease.
-func (a alsoTerm) AwaitForwarding() error {
+func (a alsoTerm) AwaitForwarding(ctx context.Context) error {
 	if earlier, ok := a.Context.(engine.Lease); ok {
-		if err := earlier.AwaitForwarding(); err != nil {
+		if err := earlier.AwaitForwarding(ctx); err != nil {
 			return err
 		}
 	}
-	return a.term.AwaitForwarding()
+	return a.term.AwaitForwarding(ctx)
 }
 
 // EndForwarding ends the leases whose calls have all begun or ended, and takes their announcements back. A closing vat calls it before it
