@@ -26,7 +26,7 @@ type terms struct {
 //
 // Other calls fail as [Forbidden]. Without Only, all methods are allowed.
 //
-// Each of names is a string or a []string. Narrow fails if the lists are all empty or nil, so a missing permission never allows
+// Each of names is a string or a slice of strings. Narrow fails if the lists are all empty or nil, so a missing permission never allows
 // the whole interface.
 func Only[S any, M ref.MethodKind](generated func([]M, S) []M, names ...any) Term {
 	return func(t *terms) {

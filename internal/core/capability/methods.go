@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -54,18 +55,20 @@ const (
 	MaxMethodNameBytes = 256 // bytes in such a method's qualified name; beyond: narrowing fails
 )
 
-// PickMethods returns the methods with the given names, or all if there are no arguments. Each argument is a string or a []string.
+// PickMethods returns the methods with the given names, or all if there are no arguments. Each argument is a string or a slice of strings.
 // The MethodName of each result includes its interface, as in "Greeter.greet".
 //
 // PickMethods reports no errors, because its callers are options. It returns methods without an InterfaceID instead, which CheckMethods refuses.
 func PickMethods(all []Method, arguments []any) (picked []capnp.Method) {
 	var names []string
 	for _, x := range arguments {
-		switch x := x.(type) {
-		case string:
-			names = append(names, x)
-		case []string:
-			names = append(names, x...)
+		switch v := reflect.ValueOf(x); {
+		case v.Kind() == reflect.String:
+			names = append(names, v.String())
+		case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.String:
+			for i := range v.Len() {
+				names = append(names, v.Index(i).String())
+			}
 		default:
 			names = append(names, fmt.Sprintf("%v, a %[1]T instead of a string", x))
 		}
