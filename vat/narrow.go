@@ -156,8 +156,8 @@ func (g *Grant) ask(ctx context.Context, object ref.Ref, t terms) (narrowed ref.
 // passed such calls on, as with [Tail], Revoke needs its answer, and fails for good if their session is lost. That error isn't
 // disconnected, and the reference is invalid nevertheless.
 //
-// A method that is called through the reference, such as a logout, can call Revoke with its own context. That context is then canceled,
-// so give Retry one from [context.WithoutCancel].
+// A method that is called through the reference, such as a logout, can call Revoke. That cancels its own context, so give Revoke and
+// Retry one from [context.WithoutCancel].
 func (g *Grant) Revoke(ctx context.Context) error {
 	g.mu.Lock()
 	narrowed := g.narrowed
