@@ -148,7 +148,8 @@ func (g *Grant) ask(ctx context.Context, object ref.Ref, t terms) (narrowed ref.
 // Revoke invalidates the narrowed reference for all holders, and every reference obtained through it. When Revoke
 // returns nil, running calls have failed as [Revoked], their methods' contexts are canceled, and no new call starts,
 // wherever the object is hosted. If the session with the host is lost, Revoke reconnects. After an error, the reference
-// may still work: call Revoke again.
+// may still work: call Revoke again. A call that has already failed as disconnected isn't covered: a node that is cut off can start it
+// until that node notices the lost connection.
 //
 // Revoke waits up to ten seconds for the host to confirm, and for every node that a tail call has reached. If one doesn't
 // answer, it fails as disconnected, so call it in [Retry]. If the host of a derived reference has crashed or is cut off, Revoke
