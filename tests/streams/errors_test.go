@@ -283,6 +283,33 @@ func TestRetryNeedsWholeStream(t *testing.T) {
 	}
 }
 
+// The same holds if the stream ends with WaitStreaming. Items that an earlier WaitStreaming has vouched for don't count.
+func TestRetryOfWaitStreaming(t *testing.T) {
+	for _, isWhole := range []bool{true, false} {
+		t.Run(fmt.Sprint(isWhole), func(t *testing.T) {
+			simulateFile(t, named, func(w *world) {
+				ctx, x := w.Context(), w.open(w.front)
+				u := generated(ctx, x)
+				fixture.Check(w.T, errors.Join(u.send(1, 2), x.WaitStreaming(ctx)))
+				w.Partition("a")
+				if !isWhole {
+					fixture.Check(w.T, u.send(3, 4))
+				}
+				attempts := 0
+				err := vat.Retry(ctx, func() error {
+					if attempts++; isWhole {
+						fixture.Check(w.T, u.send(3, 4))
+					}
+					return x.WaitStreaming(ctx)
+				})
+				if (err == nil) != isWhole || (attempts > 1) != isWhole {
+					w.Errorf("with the items in the attempt: %v, Retry() = %v after %d attempts", isWhole, err, attempts)
+				}
+			})
+		})
+	}
+}
+
 // A gateway without the schema refuses items itself while the name has no host.
 func TestItemRefusedByGateway(t *testing.T) {
 	simulateFile(t, plainFile, func(w *world) {

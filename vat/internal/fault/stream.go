@@ -34,6 +34,22 @@ func OfStream(err error) *rpc.Exception {
 	return e
 }
 
+// OfItem converts the result of Stream.Reset for the program. It has the form and the codes of the item's own error, and still tells
+// vat.Retry when the items began.
+func OfItem(err error) error {
+	marker, isMarked := err.(*streams.Error)
+	if !isMarked {
+		return err
+	}
+	inner := ExceptionOf(marker.Err)
+	e := new(*inner)
+	e.Cause = marker.Wrap(inner)
+	if item, isExplained := errors.Unwrap(marker.Err).(*CallError); isExplained {
+		return OfCall(item.Method, item.At, e)
+	}
+	return ErrorOf(e)
+}
+
 // ItemIn returns the item's error if err is from OfStream, and otherwise nil.
 func ItemIn(err error) error {
 	if e, ok := err.(*rpc.Exception); ok {

@@ -22,7 +22,7 @@ func (a Attempt) Inherited(err error) bool {
 	return ok && e.after < a
 }
 
-// An Error is the error of a stream, as the call after it gets that.
+// An Error is the error of a stream, as the call after it or WaitStreaming gets that.
 type Error struct {
 	Err   error
 	after Attempt // the latest one when the items began
@@ -33,3 +33,11 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // Wrap returns an Error like e, for err.
 func (e *Error) Wrap(err error) *Error { return &Error{err, e.after} }
+
+// ifResumed returns r, which may be nil, if it has items that no Reset has vouched for.
+func (r *run) ifResumed() *run {
+	if r == nil || !r.isResumed {
+		return nil
+	}
+	return r
+}

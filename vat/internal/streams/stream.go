@@ -54,12 +54,14 @@ type Stream struct {
 type run struct {
 	sender       Sender
 	after        Attempt // the latest one when it began
+	resumed      Attempt // the same for its items since the latest Reset that has found them all ended
 	last         uint64  // the number of its latest item
 	open         int     // items that haven't ended
 	failure      failure
 	route        []stop
 	hasMoved     bool  // Its items have gone to another object than a later call.
 	isBrief      bool  // It is that of a Caller.Via, and ends with its items: a program may make a reference for each.
+	isResumed    bool  // It has such items.
 	isReported   bool  // It has ended with an error.
 	isHandedOver bool  // see Item.HandOver
 	link         *Link // for its further items; may be nil
@@ -197,14 +199,24 @@ func (s *Stream) Refused(by Caller) {
 	s.reportLocked(r[:]...)
 }
 
-// Reset reports the first failure, or else that of a sender, and lets s take items again. It doesn't report a move.
+// Reset reports the first failure, or else that of a sender, and lets s take items again. It doesn't report a move. The result is an
+// Error, unless the program has got the failure before.
 func (s *Stream) Reset(by Caller) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.runsLocked(by)
 	err := cmp.Or(s.failed.err(), r[1].err(), r[2].err())
 	if err != nil {
+		if own := cmp.Or(r[1].ifResumed(), r[2].ifResumed(), s.failed); own != nil && !own.isReported {
+			err = &Error{err, own.resumed}
+		}
 		s.reportLocked(r[1:]...)
+	} else {
+		for _, ended := range r {
+			if ended != nil && ended.open == 0 {
+				ended.isResumed = false
+			}
+		}
 	}
 	if s.failed != nil {
 		s.renewLocked()
@@ -356,6 +368,9 @@ func (x *Item) joinCallerLocked(by Caller) {
 func (x *Item) joinLocked(r *run) {
 	if !slices.Contains(x.runs, r) {
 		x.runs = append(x.runs, r)
+		if !r.isResumed {
+			r.resumed, r.isResumed = Attempt(attempts.Load()), true
+		}
 		r.open++
 		r.last = max(r.last, x.number)
 	}
