@@ -78,8 +78,8 @@ func (c *workCounter) countOrphan(a *answer) {
 }
 
 // AbortedCallbacks returns the results of the peers' calls that the stop would wait for, if they weren't callbacks of calls that it aborts.
-// It leaves out the runtime's own calls. Stream items count, because the call that has passed their object may still succeed.
-func (v *Core) AbortedCallbacks() (all []*Response) {
+// It leaves out the runtime's own calls, and stream items unless withItems is set.
+func (v *Core) AbortedCallbacks(withItems bool) (all []*Response) {
 	callbacks, isSeen := map[*Session][]graph.Destination{}, map[*Response]bool{}
 	for _, s := range v.sessions {
 		callbacks[s] = s.abortedCallbacks()
@@ -88,7 +88,7 @@ func (v *Core) AbortedCallbacks() (all []*Response) {
 		s.answers.each(func(_ uint32, a *answer) {
 			r := a.chargedResponse()
 			isAborted := r != nil && r.charge != nil && !isSeen[r] && a.isWork(nil) && !a.isWork(callbacks[r.charge.session])
-			if isAborted && !a.method.IsRuntime() {
+			if isAborted && (withItems || !a.response.call.IsMessage()) && !a.method.IsRuntime() {
 				all, isSeen[r] = append(all, r), true
 			}
 		})

@@ -12,12 +12,15 @@ import (
 
 // countCallbacks counts the callbacks that are about to be canceled: those of actors before these stop, and the others before the
 // sessions close. One that finishes in between isn't lost.
+//
+// Stream items count only at actors, because the call that has passed the object can still succeed after these have stopped. Any
+// other download fails with its call.
 func (r *run) countCallbacks(ofActors bool) {
 	if !r.plan.AbortsOwnCalls || !r.hadTime {
 		return
 	}
 	r.loop.RunAfter(func() {
-		for _, results := range r.core.AbortedCallbacks() {
+		for _, results := range r.core.AbortedCallbacks(ofActors) {
 			if w := engine.WorkOf(results); w.IsAtActor() == ofActors {
 				r.aborted += w.Count()
 			}
