@@ -58,9 +58,9 @@
 // Calls on one reference are delivered at most once and in order, even while the reference resolves to an object in
 // another vat. There is no ordering between different references or concurrent goroutines. [Start] lets one goroutine
 // have several calls in flight. docs/guarantees.md has the common exceptions, such as balanced calls. These are rarer:
-//   - When a reference to a name moves, and the former host begins no call for three seconds, its queued calls fail with [NotRun],
-//     its one-way messages become dead letters, and its queued items fail their stream. At a stopping host, messages and items are
-//     awaited for up to a minute instead. Calls at a host that is silent for a second can be overtaken.
+//   - When a reference to a name moves, and the former host begins no call for three seconds, its queued calls fail with [NotRun], and
+//     its one-way messages become dead letters. At a stopping host, the messages are awaited for up to a minute instead. Stream items
+//     stay queued, and can be overtaken, as can calls at a host that is silent for a second.
 //   - A pool that restarts may reorder its queued calls.
 //   - A durable kind's At returns a new reference each time, so reuse one if order matters.
 //   - At a stopping node, a method's calls can overtake one that it made earlier with an unrelated context.

@@ -109,8 +109,8 @@ func withLimit(ctx context.Context, d time.Duration) (context.Context, context.C
 	}
 }
 
-// Withdraw fails this vat's calls, one-way messages and stream items with a route that an object has yet to begin, or only counts them.
-// Messages and items stay at a stopping vat. It returns how many are left, or 0 if that vat doesn't answer.
+// Withdraw fails this vat's calls and one-way messages with a route that an object has yet to begin, or only counts them. Stream
+// items stay, and so do messages at a stopping vat. It returns how many calls and messages are left, or 0 if that vat doesn't answer.
 func Withdraw(ctx context.Context, object ref.Ref, route uint32, onlyCounts bool) (count uint32) {
 	c := ref.Begin(ctx, object, &capability.Withdraw, capability.WithdrawSize, 0)
 	capability.WithdrawParams{Route: route, OnlyCounts: onlyCounts}.Write(c.Params().Raw())

@@ -62,8 +62,7 @@ func (w *world) checkBounded() {
 		hasGoneOn := func() bool {
 			all := w.items(0, probeItem)
 			// A stream's script waits for its items to end, including those that the former host has accepted.
-			isSent := func(r record) bool { return r.succeeded() || r.err != nil && w.cell.has(stream) } // Withdrawn items fail the rest.
-			return slices.ContainsFunc(all, isAtSpare) || count(all, isSent) == 2*int(n) || isOver(scripts)
+			return slices.ContainsFunc(all, isAtSpare) || count(all, record.succeeded) == 2*int(n) || isOver(scripts)
 		}
 		if !w.eventually(4*time.Second, hasGoneOn) {
 			w.violated("the stuck former host holds up the senders, although the name has moved")
@@ -167,7 +166,7 @@ func (w *world) checkFlood() {
 			w.violated("%v was refused instead of waiting", r)
 		case isExcused || w.cell.has(panics) && r.item == panicItem:
 		case w.mayBeWithdrawn(r):
-			if r.succeeded() && !w.cell.has(stream) {
+			if r.succeeded() {
 				unreported++
 			}
 		case !r.isFinished:

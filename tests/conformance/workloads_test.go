@@ -159,7 +159,9 @@ func (w *world) checkInOrder() {
 			continue
 		}
 		this, scope := r.begins[0], ""
-		if w.isFaulty() { // A host that the sender has given up on may still run the calls that it has.
+		// A host that the sender has given up on may still run the calls that it has. The sender of a name that has moved gives
+		// up on a stuck host, because checkBounded requires that.
+		if w.isFaulty() || w.cell.has(find, stuck, move|failback) {
 			scope = this.node
 		}
 		if last, ok := latest[scope]; ok {

@@ -220,49 +220,28 @@ func TestStreamLeavesStuckObject(t *testing.T) {
 	})
 }
 
-// TestMoveKeepsOrderOfQueuedItems moves a name while items wait behind a slow one. They run before the next host's, or else fail.
-func TestMoveKeepsOrderOfQueuedItems(t *testing.T) {
-	for name, c := range map[string]struct {
-		takes              time.Duration
-		stops, isWithdrawn bool
-	}{
-		"busy":     {takes: 2500 * time.Millisecond},
-		"stalled":  {takes: 7 * time.Second, isWithdrawn: true},
-		"stopping": {takes: 7 * time.Second, stops: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-				ctx, former, next, begun := t.Context(), sim.Start("former"), sim.Start("next"), make(chan byte, 20)
-				write := func(_ context.Context, data []byte) error {
-					if begun <- data[0]; data[0] == 2 {
-						time.Sleep(c.takes)
-					}
-					return nil
-				}
-				fixture.Check(t, vatwork.Publish(ctx, former, "log", files.SinkFunc(write), vatwork.AsStandby()))
-				x := vatwork.Find[files.Sink](next, "log")
-				for n := byte(1); n < 20; n++ {
-					if fixture.Check(t, x.Write(ctx, []byte{n})); n == 1 {
-						time.Sleep(time.Second) // Later items can travel in batches.
-					}
-				}
-				if c.stops {
-					go former.Close()
-				}
-				fixture.Check(t, vatwork.Publish(ctx, next, "log", files.SinkFunc(write), vatwork.InGroup()))
-				time.Sleep(500 * time.Millisecond)
-				err := errors.Join(x.Write(ctx, []byte{20}), x.WaitStreaming(ctx))
-				time.Sleep(c.takes)
-				var order []byte
-				for len(begun) > 0 {
-					order = append(order, <-begun)
-				}
-				if !slices.IsSorted(order) || (err != nil) != c.isWithdrawn || (len(order) < 20) != c.isWithdrawn {
-					t.Errorf("the items began in the order %v, and the stream's error is %v", order, err)
-				}
-			})
-		})
-	}
+// TestStreamOutlivesStuckObject moves a name while items wait behind one that never ends. The stream goes on at the next object.
+func TestStreamOutlivesStuckObject(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, former, next, hangs := t.Context(), sim.Start("former"), sim.Start("next"), make(chan struct{})
+		defer close(hangs)
+		var arrived atomic.Int32
+		stuck := files.SinkFunc(func(context.Context, []byte) error { <-hangs; return nil })
+		fixture.Check(t, vatwork.Publish(ctx, former, "log", stuck, vatwork.AsStandby()))
+		x := vatwork.Find[files.Sink](next, "log")
+		write := func(items int) {
+			for range items {
+				fixture.Check(t, x.Write(ctx, nil))
+				time.Sleep(time.Second)
+			}
+		}
+		write(3)
+		fixture.Check(t, vatwork.Publish(ctx, next, "log", files.SinkFunc(func(context.Context, []byte) error { arrived.Add(1); return nil }), vatwork.InGroup()))
+		time.Sleep(time.Second)
+		if write(10); arrived.Load() != 10 {
+			t.Errorf("%d of 10 items have reached the next object", arrived.Load())
+		}
+	})
 }
 
 // A concurrentLog's items call Go, and take some time. Its calls record that they have begun.

@@ -15,7 +15,7 @@ import (
 // host has the same object.
 //
 // answered is called, perhaps twice, when the host has answered or is lost. Streams wait for that, because their items fail with a
-// silent host. They don't wait for running items at a host that answers, whose object may be stuck for good.
+// silent host. They don't wait for the items at a host that answers, whose object may be stuck for good.
 func (f *finder) depart(ctx context.Context, h *offer, last ref.Ref, isSame bool, answered func()) {
 	var onStall follow.OnStall
 	if !isSame && !h.isDurable && f.balancer == nil { // Otherwise the next calls enter the same mailbox, or have no order.

@@ -13,8 +13,11 @@ import (
 )
 
 // This file withdraws the calls of a reconnecting reference from an object that has stalled, so that they can't begin after the
-// reference's later calls at its next object. One-way messages and stream items stay at a vat that is stopping, because their
-// senders have gone on and can't retry them one by one, and its deadline ends the wait.
+// reference's later calls at its next object. One-way messages stay at a vat that is stopping, because nobody could retry them, and its
+// deadline ends the wait.
+//
+// Stream items stay, and the call after them reports the move. Failing them would end the stream for good: WaitStreaming has to
+// return before it can start over, and that waits for the item that is stuck.
 
 var errWithdrawn = fault.ErrorOf(&rpc.Exception{
 	Type: rpc.Disconnected, Reason: "the call was withdrawn: the name leads to another object now, and the former one begins no calls",
@@ -25,7 +28,7 @@ func (b *binding) withdraw(m *Incoming) error {
 	p := capability.ReadWithdraw(m.Args())
 	request := &session.Call{From: m.call.From, Caller: m.call.Caller, Route: cmp.Or(m.call.Route, p.Route)}
 	matches := func(c *session.Call) bool {
-		return request.Route != 0 && request.Unsubscribes(c) && !c.Method.IsRuntime()
+		return request.Route != 0 && request.Unsubscribes(c) && !c.Caller.IsItem() && !c.Method.IsRuntime()
 	}
 	takesMessages := !p.OnlyCounts && b.e.Core.Drain.Phase() == stop.Serving
 	var messages []any
