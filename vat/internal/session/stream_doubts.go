@@ -44,7 +44,7 @@ func (t *target) mayReachOtherHost() bool {
 
 // needDoubt returns the doubt about m, or nil if t has too many.
 func (t *target) needDoubt(m rpc.Method) *doubt {
-	x := &t.streams
+	x := t.needStreams()
 	if i := slices.IndexFunc(x.doubts, func(d *doubt) bool { return d.method == m }); i >= 0 {
 		return x.doubts[i]
 	}
@@ -59,7 +59,7 @@ func (t *target) needDoubt(m rpc.Method) *doubt {
 // askDoubts sends the questions that have to precede the next call on t. One that went to a former host is asked again, or the
 // results of that call would wait for a host that may be silent.
 func (t *target) askDoubts() {
-	if len(t.streams.doubts) == 0 {
+	if t.streams == nil || len(t.streams.doubts) == 0 {
 		return
 	}
 	host, _ := HostBeyond(t)
@@ -88,7 +88,7 @@ func (d *doubt) answered(question *Response) {
 	if d.question != question {
 		return
 	}
-	failure, s, x := question.failure, d.on.s, &d.on.streams
+	failure, s, x := question.failure, d.on.s, d.on.streams
 	d.withdraw()
 	if failure != nil && failure.Type != rpc.NotImplemented {
 		d.calls.NoAnswer()
@@ -108,6 +108,9 @@ func (d *doubt) answered(question *Response) {
 
 // dropDoubts is called when the peer can't call t any more.
 func (t *target) dropDoubts() {
+	if t.streams == nil {
+		return
+	}
 	doubts := t.streams.doubts
 	t.streams.doubts = nil
 	for _, d := range doubts {

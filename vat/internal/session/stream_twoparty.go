@@ -27,6 +27,13 @@ type twoPartyStreams struct {
 	doubts []*doubt
 }
 
+func (t *target) needStreams() *twoPartyStreams {
+	if t.streams == nil {
+		t.streams = new(twoPartyStreams)
+	}
+	return t.streams
+}
+
 // id returns the stream of the latest caller.
 func (x twoPartyStreams) id() uint32 { return max(x.base+x.latest, 1) }
 
@@ -57,7 +64,7 @@ func (s *Session) markStream(call *Call, sent *rpc.CallContext, t *target) (isIt
 	if !s.isTwoParty && !s.proxiesTwoParty(sent) || call.IsMessage() || !call.Method.FollowsStreams() || s.vat.cfg.IsStreaming == nil {
 		return false, nil
 	}
-	x := &t.last().streams
+	x := t.last().needStreams()
 	isItem, isKnown := s.vat.cfg.IsStreaming(call.Method)
 	var link *streams.Link
 	if s.isTwoParty {
@@ -87,7 +94,7 @@ func (s *Session) markStream(call *Call, sent *rpc.CallContext, t *target) (isIt
 // recordCall links a call of the peer to the stream on t, and adds it if it is an item. The link is nil if the call follows nothing, or
 // must not run.
 func (s *Session) recordCall(call *Call, t *target, isItem, isKnown bool) (link *streams.Link, broken error) {
-	x := &t.streams
+	x := t.needStreams()
 	if !isKnown {
 		isItem, isKnown = s.hearsay[call.Method]
 	}
@@ -138,7 +145,7 @@ func (s *Session) linkPassed(call *Call, caps []rpc.Descriptor) {
 	for _, d := range caps {
 		if d.Kind == rpc.ReceiverHosted || d.Kind == rpc.ReceiverAnswer {
 			t := s.target(rpc.Target{OnAnswer: d.Kind == rpc.ReceiverAnswer, ID: d.ID, Path: d.Path}).last()
-			link = t.streams.link(link, (*streams.Link).Pass, nil)
+			link = t.needStreams().link(link, (*streams.Link).Pass, nil)
 		}
 	}
 	if link != call.Caller.StreamLink() {
@@ -168,7 +175,7 @@ func (t *target) last() *target {
 // continueStream is called when the peer is told what the promise t is. Its calls on that resolution follow its items on t.
 func (t *target) continueStream() {
 	last := t.last()
-	from, to := &t.streams, &last.streams
+	from, to := t.streams, last.needStreams()
 	if last == t {
 		return
 	}
