@@ -283,7 +283,7 @@ func TestRetryNeedsWholeStream(t *testing.T) {
 	}
 }
 
-// The same holds if the stream ends with WaitStreaming. Items that an earlier WaitStreaming has vouched for don't count.
+// TestRetryOfWaitStreaming checks that Retry repeats a failed WaitStreaming only if the same attempt has sent the failed items.
 func TestRetryOfWaitStreaming(t *testing.T) {
 	for _, isWhole := range []bool{true, false} {
 		t.Run(fmt.Sprint(isWhole), func(t *testing.T) {

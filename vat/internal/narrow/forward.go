@@ -71,8 +71,8 @@ func (a alsoTerm) AwaitForwarding(ctx context.Context) error {
 	return a.term.AwaitForwarding(ctx)
 }
 
-// EndForwarding ends the leases whose calls have all begun or ended, and takes their announcements back. A closing vat calls it before it
-// aborts its sessions, so that its parents can still confirm revocations.
+// EndForwarding ends each lease that has no forwarded call waiting to start, and tells its parent so. A closing vat calls it before it
+// aborts its sessions. Otherwise the parent would treat the vat as lost, and Revoke would fail.
 func (t *Table) EndForwarding() {
 	t.local.Loop.Run(func() {
 		for parent, l := range t.leases {

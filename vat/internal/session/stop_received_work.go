@@ -78,7 +78,7 @@ func (c *workCounter) countOrphan(a *answer) {
 }
 
 // AbortedCallbacks returns the results of the peers' calls that the stop would wait for, if they weren't callbacks of calls that it aborts.
-// It leaves out the runtime's own calls, and stream items unless withItems is set.
+// It omits the runtime's own calls. It includes stream items only if withItems is true.
 func (v *Core) AbortedCallbacks(withItems bool) (all []*Response) {
 	callbacks, isSeen := map[*Session][]graph.Destination{}, map[*Response]bool{}
 	for _, s := range v.sessions {

@@ -272,8 +272,8 @@ func TestItemsOfBatchContinueTheirStream(t *testing.T) {
 	})
 }
 
-// TestCallRacesWithCancellation has the turn of a call follow that of its stream's cancellation, before the item has ended. The call
-// reports the item's own error, once.
+// TestCallRacesWithCancellation cancels a stream, and makes a call before the canceled item has returned. That call must fail
+// with context.Canceled, and the next one must succeed.
 func TestCallRacesWithCancellation(t *testing.T) {
 	onRelayedStream(t, func(s *relayedStream) {
 		ctx, cancel := context.WithCancel(s.Context())

@@ -415,8 +415,8 @@ func TestDroppedMessageReleasesReferences(t *testing.T) {
 	}, nil, nil)
 }
 
-// TestActorLeavesReturnsToLoop holds the turn that sends the first Return of five one-way messages. The actor runs the others
-// meanwhile, so their Returns can share a write.
+// TestActorLeavesReturnsToLoop checks that an actor doesn't wait for its Returns to be sent. It blocks the first of five Returns,
+// and expects all five one-way messages to run.
 func TestActorLeavesReturnsToLoop(t *testing.T) {
 	onBusyLink(t, func(l *busyLink) {
 		var ran atomic.Int32
