@@ -59,8 +59,8 @@
 // another vat. There is no ordering between different references or concurrent goroutines. [Start] lets one goroutine
 // have several calls in flight. docs/guarantees.md has the common exceptions, such as balanced calls. These are rarer:
 //   - When a reference to a name moves, and the former host begins no call for three seconds, its queued calls fail with [NotRun], and
-//     its one-way messages become dead letters. At a stopping host, the messages are awaited for up to a minute instead. Stream items
-//     stay queued, and can be overtaken, as can calls at a host that is silent for a second.
+//     its one-way messages become dead letters. At a stopping host, the messages are awaited for up to a minute instead. Calls at
+//     a host that is silent for a second can be overtaken. So can queued stream items, which never delay a move: see [StreamMoved].
 //   - A pool that restarts may reorder its queued calls.
 //   - A durable kind's At returns a new reference each time, so reuse one if order matters.
 //   - At a stopping node, a method's calls can overtake one that it made earlier with an unrelated context.

@@ -148,14 +148,14 @@ func (g *Grant) ask(ctx context.Context, object ref.Ref, t terms) (narrowed ref.
 // Revoke invalidates the narrowed reference for all holders, and every reference obtained through it. When Revoke
 // returns nil, running calls have failed as [Revoked], their methods' contexts are canceled, and no new call starts,
 // wherever the object is hosted. If the session with the host is lost, Revoke reconnects. After an error, the reference
-// may still work: call Revoke again. A call that has already failed as disconnected isn't covered: a node that is cut off can start it
-// until that node notices the lost connection.
+// may still work: call Revoke again.
 //
 // Revoke waits up to ten seconds for the host to confirm, and for every node that a tail call has reached. If one doesn't
 // answer, it fails as disconnected, so call it in [Retry]. If the host of a derived reference has crashed or is cut off, Revoke
-// succeeds when its lease has ended, within 20 seconds. But no lease stops a call at a third node. So once a host has
-// passed such calls on, as with [Tail], Revoke needs its answer, and fails for good if their session is lost. That error isn't
-// disconnected, and the reference is invalid nevertheless.
+// succeeds when its lease has ended, within 20 seconds.
+//
+// No lease stops a call that was passed on to another node, as with [Tail]. If its connection is lost, that node can start it until it
+// notices the loss, so Revoke fails for the next two minutes. The same follows the loss of a host that has ever passed such a call on.
 //
 // A method that is called through the reference, such as a logout, can call Revoke. That cancels its own context, so give Revoke and
 // Retry one from [context.WithoutCancel].

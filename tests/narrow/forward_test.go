@@ -94,15 +94,12 @@ func TestCallQueuedBehindLostHost(t *testing.T) {
 					case "close":
 						check(w.Node("dave").Vat().Close())
 					}
-					err := vat.Retry(ctx, func() error { return grant.Revoke(ctx) })
+					revoke(t, grant)
 					before := len(w.record())
 					<-done
 					time.Sleep(time.Second)
-					if n := len(w.record()) - before; err == nil && n > 0 {
+					if n := len(w.record()) - before; n > 0 {
 						t.Errorf("%d methods have started", n)
-					}
-					if err != nil && grant.Revoke(ctx) == nil {
-						t.Errorf("a second Revoke has succeeded after: %v", err)
 					}
 					w.Heal()
 					x.Release()

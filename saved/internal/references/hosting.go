@@ -147,7 +147,11 @@ func (s *Store) leave(l *lease.Lease, why error) error {
 	defer s.inUse.endWhere(why, func(a *access) bool { return len(a.terms.Methods) > 0 })
 	ctx, cancel := context.WithDeadline(s.Node.Context(), until)
 	defer cancel()
-	_ = s.inUse.awaitCanceled(ctx) // A host that doesn't answer cancels the calls when it loses its session.
+	ended := s.inUse.endedRelays()
+	for _, relay := range ended {
+		relay.IgnoreOrphans()
+	}
+	_ = awaitCanceled(ctx, ended) // A host that doesn't answer cancels the calls when it loses its session.
 	ctx, cancel = context.WithDeadline(context.Background(), until)
 	defer cancel()
 	hasCanceled, err := l.GiveUp(ctx, s.Logger)

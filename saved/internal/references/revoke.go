@@ -40,7 +40,7 @@ func (s *Store) revokeAndWaitAt(ctx context.Context, isLinked func(kind string) 
 	if err != nil {
 		return err
 	}
-	if err := s.inUse.awaitCanceled(ctx, ended...); err != nil {
+	if err := awaitCanceled(ctx, s.inUse.endedRelays(ended...)); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
 	if err := s.awaitSettled(ctx, isLinked); err != nil {

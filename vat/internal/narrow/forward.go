@@ -7,19 +7,15 @@ import (
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
 // A call that has crossed a branch can continue in a third vat: as a tail call, or on a result that is still a promise. No lease stops it
 // there, and only the host can cancel it. So the first such call of a lease waits until the parent knows, and from then on only the host
-// can confirm a revocation. If that host is lost, nobody can.
+// can confirm a revocation. If that host is lost, its calls count as orphaned: see session.Membrane.AwaitOrphans.
 //
 // The announcement covers all branches of a lease. One for each branch would make a shared object wait for a round trip with each new holder.
-
-var errLostForwarder = &rpc.Exception{Reason: "the host of a derived reference was lost, and calls that it has passed on to other nodes " +
-	"may still start there; repeating Revoke won't change that"}
 
 var (
 	_ engine.Lease = (*term)(nil)
@@ -72,7 +68,7 @@ func (a alsoTerm) AwaitForwarding(ctx context.Context) error {
 }
 
 // EndForwarding ends each lease that has no forwarded call waiting to start, and tells its parent so. A closing vat calls it before it
-// aborts its sessions. Otherwise the parent would treat the vat as lost, and Revoke would fail.
+// aborts its sessions. Otherwise the parent would treat the vat as lost, and Revoke would take minutes.
 func (t *Table) EndForwarding() {
 	t.local.Loop.Run(func() {
 		for parent, l := range t.leases {

@@ -120,6 +120,9 @@ func (c *crossing) returned() {
 	if c.inner.failure != nil && c.inner.hasRevokedDelegate() {
 		c.track()
 	}
+	if c.isOrphaned() {
+		c.membrane.AwaitOrphans()
+	}
 	c.outer.take(&c.inner)
 	c.outer = nil // The results keep c in memory, and must not keep the crossings in front of it.
 }

@@ -1,0 +1,23 @@
+package rpc
+
+import "slices"
+
+// orphaned is the detail of an exception whose call was lost with a session that the peer may still regard as open. The call may be queued
+// there, and can begin until the peer notices the loss. Revocations wait for that.
+var orphaned = Detail{ID: 0xc47a1e90d3b5862f}
+
+// IsOrphaned reports whether e, which may be nil, says that its call can still begin at a vat that is cut off.
+func (e *Exception) IsOrphaned() bool { return e != nil && slices.Contains(e.Details, orphaned) }
+
+// WithOrphaned returns e, or a copy of it, for which IsOrphaned returns is.
+func (e *Exception) WithOrphaned(is bool) *Exception {
+	if e.IsOrphaned() == is {
+		return e
+	}
+	changed := *e
+	changed.Details = slices.DeleteFunc(slices.Clone(e.Details), func(d Detail) bool { return d == orphaned })
+	if is {
+		changed.Details = append(changed.Details, orphaned)
+	}
+	return &changed
+}
