@@ -6,11 +6,13 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/graph"
 )
 
-// localize replaces references that lead through another vat of this program with references that lead through e.
+// localize replaces references that lead through another vat of this program with references that lead through e. Only the caller
+// has the replacements, so it must hand them to passAll, which releases them.
 func localize(e *Engine, refs []*Ref) {
 	for i, r := range refs {
 		if from := r.e.Load(); from != nil && from != e && r.own == nil && r.err == nil {
 			refs[i] = convert(from, e, r)
+			refs[i].state.Or(isOfMessage)
 		}
 	}
 }
