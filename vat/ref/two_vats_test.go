@@ -1,6 +1,7 @@
 package ref_test
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -36,6 +37,35 @@ func TestClientOfOtherVatReleasesObject(t *testing.T) {
 		case <-s.ended:
 		default:
 			t.Error("the object is still alive")
+		}
+	})
+}
+
+// Promises of two vats that are resolved to each other break, as in one vat.
+func TestPromiseCycleAcrossVats(t *testing.T) {
+	inTwoVats(t, func(t *testing.T, a, b *vat.Vat) {
+		x, resolveX := vat.NewPromise[ref.Ref](a)
+		y, resolveY := vat.NewPromise[ref.Ref](b)
+		queued := callOpen(t.Context(), x)
+		go resolveX.Fulfill(y)
+		go resolveY.Fulfill(x)
+		for _, r := range []ref.Ref{queued, x, y} {
+			if _, err := callGreet(t.Context(), r, ""); err == nil || !strings.Contains(err.Error(), "resolved to itself") {
+				t.Errorf("greet() = %v", err)
+			}
+		}
+	})
+}
+
+// A call fails if relays of two vats forward it to each other.
+func TestRelayCycleAcrossVats(t *testing.T) {
+	inTwoVats(t, func(t *testing.T, a, b *vat.Vat) {
+		x, relayX := vat.NewRelay[ref.Ref](a)
+		y, relayY := vat.NewRelay[ref.Ref](b)
+		relayX.Connect(vat.ToClient(a, y))
+		relayY.Connect(vat.ToClient(b, x))
+		if _, err := callGreet(t.Context(), x, ""); err == nil || !strings.Contains(err.Error(), "goes in a circle") {
+			t.Errorf("greet() = %v", err)
 		}
 	})
 }

@@ -10,7 +10,7 @@
 // The files, by direction:
 //
 //	from the vat to a client  hook.go, promise_hook.go while the destination is unknown, server_hook.go for the program's own objects
-//	from a client to the vat  find.go, object.go for clients that no vat has made
+//	from a client to the vat  find.go, object.go for clients that this vat has not made, promise_cycle.go
 //	making calls              send.go, call.go, target.go, stream.go, and forward.go for calls that go-capnp passes on
 //	serving calls             server.go, tail.go
 //

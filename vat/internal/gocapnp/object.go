@@ -81,7 +81,7 @@ func (o *clientObject) forwarder(m capnp.Method) *capability.Method {
 	return &capability.Method{Method: m, Handler: capability.HandlerFunc(func(ctx context.Context, _ capability.Incoming) error {
 		in := engine.IncomingOf(ctx)
 		if _, call := in.Serving(); o.isOfVat {
-			ctx = callctx.Forwarded{Context: ctx, Caller: call.PassedOn()}
+			ctx = callctx.Forwarded{Context: ctx, Caller: call.PassedOn(), Relays: call.Relays}
 		}
 		outcome := &awaitedReturner{returner: returner{in}, done: make(chan struct{})}
 		o.client.RecvCall(ctx, capnp.Recv{Method: m, Args: Args(in), ReleaseArgs: func() {}, Returner: outcome})

@@ -54,13 +54,26 @@ func (h *promiseHook) await() {
 		c = h.adapter.newClient(end.Hold())
 		attach(end, h.client) // c is released as soon as h is resolved to it
 	}
-	h.adapter.After(turns.Func(func() {
-		if s := h.streaming.Load(); s != nil {
-			continueStream(c, s)
+	if proxyAt(end) == nil {
+		h.adapter.After(turns.Func(func() { h.resolve(c) }))
+		return
+	}
+	h.adapter.Runners.Go(func() {
+		if leadsToCycle(c) {
+			c.Release()
+			c = capnp.ErrorClient(errCycle)
 		}
-		h.fulfill(c)
-		c.Release()
-	}))
+		h.resolve(c)
+	})
+}
+
+// resolve makes go-capnp replace h with the hook of c, and takes ownership of c. It must not run in a turn.
+func (h *promiseHook) resolve(c capnp.Client) {
+	if s := h.streaming.Load(); s != nil {
+		continueStream(c, s)
+	}
+	h.fulfill(c)
+	c.Release()
 }
 
 // unresolved returns d if it is a reference that waits to be resolved, or nil. A contact does not wait: it is picked up with the first call.
