@@ -316,6 +316,28 @@ func TestRefusedItemFailsStream(t *testing.T) {
 	})
 }
 
+// The call after a stream fails if an interceptor has refused the last item, as it does if the host has.
+func TestRefusedItemFailsNextCall(t *testing.T) {
+	intercepted(t, func(t *testing.T) (*shop, vat.ClientInterceptor, func(ref.Ref)) {
+		errQuota := errors.New("over the quota")
+		quota := func(ctx context.Context, call vat.ClientCall, next nextFunc) error {
+			if call.Stream != nil {
+				return errQuota
+			}
+			return next(ctx)
+		}
+		return &shop{greet: polite}, quota, func(x ref.Ref) {
+			_ = callWrite(t.Context(), x, nil)
+			if _, err := callGreet(t.Context(), x, ""); !errors.Is(err, errQuota) {
+				t.Errorf("the call after the item = %v", err)
+			}
+			if _, err := callGreet(t.Context(), x, ""); err != nil {
+				t.Errorf("the call after that = %v", err)
+			}
+		}
+	})
+}
+
 // Messages in a series share memory. A server interceptor that keeps one must not see or run a later one in its place.
 func TestServerInterceptorKeepsMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

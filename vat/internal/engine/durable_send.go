@@ -86,12 +86,12 @@ func (c recordedCall) recordIntercepted(e *Engine, recorder capability.Recorder,
 		call.Key, _ = ctx.Value(capability.OutgoingKey{}).(string)
 		return recorder.Record(call)
 	}
-	err := e.passOnce(c.to.around, withoutRecorder(c.ctx), call.Method, CallKind{}, func(ctx context.Context) error {
+	_, err := e.passOnce(c.to.around, withoutRecorder(c.ctx), call.Method, CallKind{}, func(ctx context.Context) error {
 		var onEnd func(error)
 		if e.OnCall != nil {
 			ctx, onEnd = e.OnCall(ctx, call.Method, CallKind{})
 		}
-		err := e.passOnce(e.AroundSend, ctx, call.Method, CallKind{}, record)
+		_, err := e.passOnce(e.AroundSend, ctx, call.Method, CallKind{}, record)
 		if onEnd != nil {
 			onEnd(err)
 		}

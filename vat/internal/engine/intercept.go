@@ -41,6 +41,7 @@ const (
 	passedNone layer = iota
 	passedRef        // those of its reference
 	passedAll        // those of its vat, too. The meter and the hooks have seen it before them.
+	stopped          // An interceptor has refused a call that doesn't block.
 )
 
 // isIntercepted reports whether c has yet to pass interceptors.
@@ -74,13 +75,17 @@ func (c *Call) intercept(ctx context.Context, o *callctx.Options) error {
 	if kind.IsBlocking {
 		return c.sendAttempts(around, given, kind)
 	}
-	return c.e.passOnce(around, given, *c.method, kind, func(passed context.Context) error {
+	isPassed, err := c.e.passOnce(around, given, *c.method, kind, func(passed context.Context) error {
 		c.adoptContext(c.outlive(passed, given))
 		if err := c.dispatch(ctx, o); err != nil {
 			return c.explain(fault.Unsent(err))
 		}
 		return nil // c may have ended.
 	})
+	if !isPassed {
+		c.passed = stopped
+	}
+	return err
 }
 
 // kind describes c for hooks and interceptors. Later calls rely on their order after a tail call, and after one in vat.Start, so
@@ -151,9 +156,10 @@ type passage struct {
 }
 
 // passOnce runs around, which may be nil, and lets it call send once. If that succeeds, the call stands, whatever around returns.
-func (e *Engine) passOnce(around AroundSend, ctx context.Context, m capnp.Method, kind CallKind, send func(context.Context) error) error {
+// The first result reports whether send has run.
+func (e *Engine) passOnce(around AroundSend, ctx context.Context, m capnp.Method, kind CallKind, send func(context.Context) error) (bool, error) {
 	if around == nil {
-		return send(ctx)
+		return true, send(ctx)
 	}
 	p := &passage{send: send}
 	err := around(ctx, m, kind, p.next)
@@ -161,15 +167,15 @@ func (e *Engine) passOnce(around AroundSend, ctx context.Context, m capnp.Method
 	defer p.mu.Unlock()
 	switch p.isOver = true; {
 	case p.send != nil:
-		return cmp.Or(err, errNotPassed)
+		return false, cmp.Or(err, errNotPassed)
 	case p.err != nil && (err == nil || errors.Is(err, errSentOnce)):
-		return p.err
+		return true, p.err
 	case p.err != nil:
-		return err
+		return true, err
 	case err != nil:
 		e.Logger.Warn("a client interceptor failed after it had sent a call that doesn't block, so the call goes on", "method", m.String(), "err", err)
 	}
-	return nil
+	return true, nil
 }
 
 func (p *passage) next(ctx context.Context) error {
