@@ -197,3 +197,18 @@ func TestRevokeWaitsOnlyForItsOwnOrphans(t *testing.T) {
 		time.Sleep(5 * time.Second)
 	})
 }
+
+// TestOrphanWaitAtQuietNode has a wait that begins when a lease ends. Bob neither sends nor receives a message in that turn, or afterward.
+func TestOrphanWaitAtQuietNode(t *testing.T) {
+	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
+		x, grant := w.derive(ctx, api.NewReceiver(forwarder{next: w.carolAt(ctx, "dave")}))
+		w.Deploy("eve", func(context.Context, *vatwork.Node) error { return nil }) // Gossip through her keeps dave alive.
+		w.orphan(ctx, x, "dave", time.Hour)
+		ctx, cancel := context.WithTimeout(ctx, 150*time.Second)
+		defer cancel()
+		if err := vat.Retry(ctx, func() error { return grant.Revoke(ctx) }); err != nil {
+			t.Error(err)
+		}
+		w.Heal()
+	})
+}
