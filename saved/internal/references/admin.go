@@ -62,18 +62,18 @@ func (s *Store) List(ctx context.Context, after string) iter.Seq2[storeapi.Liste
 
 // Revoke ends the reference with the given URI or id, and all references that its holders have saved.
 func (s *Store) Revoke(ctx context.Context, id string) (found bool, err error) {
-	d, err := s.find(ctx, id)
+	d, found, err := s.find(ctx, id)
 	switch {
 	case err != nil:
 		return false, err
-	case d == "":
-		return false, s.revokeAndWait(ctx)
+	case !found:
+		return false, s.awaitRevoked(ctx, d)
 	}
 	return true, s.revokeAndWait(ctx, d)
 }
 
-// find returns the digest of the reference with the given URI or id, or "" if there is none.
-func (s *Store) find(ctx context.Context, id string) (link.Digest, error) {
+// find returns the digest of the reference with the given URI or id. If there is none, it returns as much of the digest as id has.
+func (s *Store) find(ctx context.Context, id string) (_ link.Digest, exists bool, _ error) {
 	id = strings.TrimSpace(id)
 	if strings.HasPrefix(id, link.Scheme) {
 		return s.findURI(ctx, id)
@@ -81,31 +81,31 @@ func (s *Store) find(ctx context.Context, id string) (link.Digest, error) {
 	prefix, err := hex.DecodeString(id)
 	if err != nil || len(prefix) < 4 {
 		// The error leaves out the text, which may have a secret.
-		return "", storeapi.Refuse(storeapi.InvalidArgument, "a text of %d bytes is no saved reference: want its URI, or the id that the list shows", len(id))
+		return "", false, storeapi.Refuse(storeapi.InvalidArgument, "a text of %d bytes is no saved reference: want its URI, or the id that the list shows", len(id))
 	}
 	found, err := s.digestsAt(ctx, diskkey.References+string(prefix))
 	switch {
 	case err != nil || len(found) == 0:
-		return "", err
+		return link.Digest(prefix), false, err
 	case len(found) > 1:
-		return "", storeapi.Refuse(storeapi.InvalidArgument, "%d references begin with %s: give more digits", len(found), id)
+		return "", false, storeapi.Refuse(storeapi.InvalidArgument, "%d references begin with %s: give more digits", len(found), id)
 	}
-	return link.Digest(prefix) + found[0], nil
+	return link.Digest(prefix) + found[0], true, nil
 }
 
-func (s *Store) findURI(ctx context.Context, uri string) (link.Digest, error) {
+func (s *Store) findURI(ctx context.Context, uri string) (_ link.Digest, exists bool, _ error) {
 	key, secret, err := link.Parse(uri)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	if !key.Equal(s.public()) {
-		return "", storeapi.Refuse(storeapi.InvalidArgument, "the saved reference is one of another store")
+		return "", false, storeapi.Refuse(storeapi.InvalidArgument, "the saved reference is one of another store")
 	}
 	switch _, err := s.read(ctx, secret.Digest()); {
 	case errors.Is(err, link.ErrNone):
-		return "", nil
+		return secret.Digest(), false, nil
 	case err != nil && !storage.IsDamaged(err): // Damaged references can be revoked, too.
-		return "", err
+		return "", false, err
 	}
-	return secret.Digest(), nil
+	return secret.Digest(), true, nil
 }

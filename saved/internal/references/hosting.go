@@ -147,7 +147,7 @@ func (s *Store) leave(l *lease.Lease, why error) error {
 	defer s.inUse.endWhere(why, func(a *access) bool { return len(a.terms.Methods) > 0 })
 	ctx, cancel := context.WithDeadline(s.Node.Context(), until)
 	defer cancel()
-	ended := s.inUse.endedRelays()
+	ended := s.inUse.endedRelays(s.inUse.endedWhere(func(link.Digest, lineage) bool { return true }))
 	for _, relay := range ended {
 		relay.IgnoreOrphans()
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/diskkey"
@@ -28,19 +29,36 @@ type removal struct {
 	objects    []string // that have no other references
 }
 
-// revokeAndWait revokes references, and waits until none of their calls can begin at any node. If they are already gone,
-// it waits for earlier revocations: the caller may be repeating one.
-func (s *Store) revokeAndWait(ctx context.Context, digests ...link.Digest) error {
-	return s.revokeAndWaitAt(ctx, s.linkedKinds(ctx, digests), digests)
+// revokeAndWait revokes a reference and those derived from it, and waits until none of their calls can begin at any node.
+func (s *Store) revokeAndWait(ctx context.Context, d link.Digest) error {
+	digests := []link.Digest{d}
+	return s.revokeAndWaitAt(ctx, s.linkedKinds(ctx, digests), digests, revokedWith(d))
 }
 
-// revokeAndWaitAt is like revokeAndWait. isLinked matches the kinds of durable objects that the references may lead to.
-func (s *Store) revokeAndWaitAt(ctx context.Context, isLinked func(kind string) bool, digests []link.Digest) error {
+// awaitRevoked is like revokeAndWait, for a reference that is already gone: the caller may be repeating a revocation.
+func (s *Store) awaitRevoked(ctx context.Context, prefix link.Digest) error {
+	return s.revokeAndWaitAt(ctx, anyKind, nil, revokedWith(prefix))
+}
+
+// revokedWith matches the reference whose digest has a prefix. It also matches all derived references, because the entries that
+// recorded their origins are deleted.
+func revokedWith(prefix link.Digest) endedFilter {
+	return func(d link.Digest, l lineage) bool {
+		return l.isDerived || strings.HasPrefix(string(d), string(prefix))
+	}
+}
+
+// revokeAndWaitAt is like revokeAndWait. isLinked matches the kinds of durable objects that the references may lead to. If the references
+// are already gone, it waits for those that earlier matches. Waiting for all would let one lost call delay unrelated callers for minutes.
+func (s *Store) revokeAndWaitAt(ctx context.Context, isLinked func(kind string) bool, digests []link.Digest, earlier endedFilter) error {
 	ended, err := s.revoke(ctx, link.ErrRevoked, digests...)
 	if err != nil {
 		return err
 	}
-	if err := awaitCanceled(ctx, s.inUse.endedRelays(ended...)); err != nil {
+	if len(ended) == 0 {
+		ended = s.inUse.endedWhere(earlier)
+	}
+	if err := awaitCanceled(ctx, s.inUse.endedRelays(ended)); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
 	if err := s.awaitSettled(ctx, isLinked); err != nil {

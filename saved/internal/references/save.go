@@ -67,7 +67,7 @@ func (s *Store) ShareObject(ctx context.Context, object string, t storeapi.Terms
 
 // Share saves another reference to the object of the reference with the given URI or id, and returns its URI. The new reference is independent.
 func (s *Store) Share(ctx context.Context, id string, t storeapi.Terms) (uri string, err error) {
-	d, err := s.find(ctx, id)
+	d, _, err := s.find(ctx, id) // derive fails if there is none.
 	if err != nil {
 		return "", err
 	}

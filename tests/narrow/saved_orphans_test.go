@@ -1,0 +1,58 @@
+package narrow
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/saved"
+	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
+)
+
+// TestOrphanDelaysOnlyItsSavedReference loses a call through a saved reference to the object "a", or through one derived from that.
+// Repeated revocations wait for the call if they may have covered it.
+func TestOrphanDelaysOnlyItsSavedReference(t *testing.T) {
+	for _, how := range []string{"original", "derived"} {
+		t.Run(how, func(t *testing.T) {
+			simulate(t, func(t *testing.T, ctx context.Context, w *world) {
+				bob := w.Node("bob")
+				f := forwarder{next: w.carolAt(ctx, "bob")}
+				open := func(context.Context, api.Empty) (api.ReceiverServer, error) { return f, nil }
+				must(saved.Serve(ctx, bob, saved.ServeOptions{}, saved.Implement(recorders, api.ReceiverMethods, open)))
+				store := must(saved.Open(ctx, bob, saved.Options{}))
+				defer store.Close()
+				defer w.Heal()
+				a, b := must(saved.SaveLink(ctx, bob, "recorder", "a")), must(saved.SaveLink(ctx, bob, "recorder", "b"))
+				x := must(saved.Restore[api.Receiver](ctx, bob, a))
+				if how == "derived" {
+					x = must(saved.Restore[api.Receiver](ctx, bob, must(saved.Save(ctx, x))))
+				}
+				w.orphan(ctx, x, "bob", time.Hour)
+
+				for range 2 {
+					if err := store.Revoke(ctx, a); !exc.IsType(err, exc.Disconnected) {
+						t.Errorf("Revoke(a) = %v, want disconnected", err)
+					}
+				}
+				erase := func(key string) error {
+					ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+					defer cancel()
+					return saved.Erase(ctx, bob, "recorder", key)
+				}
+				if err := erase("b"); err != nil {
+					t.Errorf("Erase(b): %v", err)
+				}
+				if erase("a") == nil {
+					t.Error("Erase(a) has not waited for the lost call")
+				}
+				if how == "original" {
+					if err := store.Revoke(ctx, b); err != nil {
+						t.Errorf("repeated Revoke(b): %v", err)
+					}
+				}
+			})
+		})
+	}
+}
