@@ -26,14 +26,16 @@ func TestOrphanDelaysOnlyItsSavedReference(t *testing.T) {
 				defer w.Heal()
 				a, b := must(saved.SaveLink(ctx, bob, "recorder", "a")), must(saved.SaveLink(ctx, bob, "recorder", "b"))
 				x := must(saved.Restore[api.Receiver](ctx, bob, a))
+				used := a
 				if how == "derived" {
-					x = must(saved.Restore[api.Receiver](ctx, bob, must(saved.Save(ctx, x))))
+					used = must(saved.Save(ctx, x))
+					x = must(saved.Restore[api.Receiver](ctx, bob, used))
 				}
 				w.orphan(ctx, x, "bob", time.Hour)
 
-				for range 2 {
-					if err := store.Revoke(ctx, a); !exc.IsType(err, exc.Disconnected) {
-						t.Errorf("Revoke(a) = %v, want disconnected", err)
+				for i, uri := range []string{used, a, a} {
+					if err := store.Revoke(ctx, uri); !exc.IsType(err, exc.Disconnected) {
+						t.Errorf("revocation %d: %v, want disconnected", i, err)
 					}
 				}
 				erase := func(key string) error {
@@ -47,10 +49,8 @@ func TestOrphanDelaysOnlyItsSavedReference(t *testing.T) {
 				if erase("a") == nil {
 					t.Error("Erase(a) has not waited for the lost call")
 				}
-				if how == "original" {
-					if err := store.Revoke(ctx, b); err != nil {
-						t.Errorf("repeated Revoke(b): %v", err)
-					}
+				if err := store.Revoke(ctx, b); err != nil {
+					t.Errorf("repeated Revoke(b): %v", err)
 				}
 			})
 		})

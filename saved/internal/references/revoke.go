@@ -40,24 +40,22 @@ func (s *Store) awaitRevoked(ctx context.Context, prefix link.Digest) error {
 	return s.revokeAndWaitAt(ctx, anyKind, nil, revokedWith(prefix))
 }
 
-// revokedWith matches the reference whose digest has a prefix. It also matches all derived references, because the entries that
-// recorded their origins are deleted.
+// revokedWith matches the reference whose digest has a prefix, and those derived from it. It also matches all references that were
+// derived in several steps, because the entries that recorded those steps may be deleted.
 func revokedWith(prefix link.Digest) endedFilter {
 	return func(d link.Digest, l lineage) bool {
-		return l.isDerived || strings.HasPrefix(string(d), string(prefix))
+		return strings.HasPrefix(string(d), string(prefix)) || strings.HasPrefix(l.root, string(prefix)) || l.origin != l.root
 	}
 }
 
-// revokeAndWaitAt is like revokeAndWait. isLinked matches the kinds of durable objects that the references may lead to. If the references
-// are already gone, it waits for those that earlier matches. Waiting for all would let one lost call delay unrelated callers for minutes.
+// revokeAndWaitAt is like revokeAndWait. isLinked matches the kinds of durable objects that the references may lead to. It also waits for
+// the already ended references that earlier matches. Waiting for all would let one lost call delay unrelated callers for minutes.
 func (s *Store) revokeAndWaitAt(ctx context.Context, isLinked func(kind string) bool, digests []link.Digest, earlier endedFilter) error {
 	ended, err := s.revoke(ctx, link.ErrRevoked, digests...)
 	if err != nil {
 		return err
 	}
-	if len(ended) == 0 {
-		ended = s.inUse.endedWhere(earlier)
-	}
+	ended = append(ended, s.inUse.endedWhere(earlier)...)
 	if err := awaitCanceled(ctx, s.inUse.endedRelays(ended)); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
