@@ -338,6 +338,23 @@ func TestRefusedItemFailsNextCall(t *testing.T) {
 	})
 }
 
+// A subscription ends with the error of a refused item, even if that is the topic's last value.
+func TestRefusedItemEndsSubscription(t *testing.T) {
+	intercepted(t, func(t *testing.T) (*shop, vat.ClientInterceptor, func(ref.Ref)) {
+		errQuota := errors.New("over the quota")
+		quota := func(context.Context, vat.ClientCall, nextFunc) error { return errQuota }
+		return &shop{}, quota, func(x ref.Ref) {
+			topic := vat.Topic[[]byte]{Keep: 1}
+			topic.Publish([]byte("a"))
+			topic.Close(nil)
+			err := topic.Subscribe(t.Context(), func(ctx context.Context, data []byte) error { return callWrite(ctx, x, data) })
+			if !errors.Is(err, errQuota) {
+				t.Errorf("Subscribe() = %v", err)
+			}
+		}
+	})
+}
+
 // Messages in a series share memory. A server interceptor that keeps one must not see or run a later one in its place.
 func TestServerInterceptorKeepsMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
