@@ -77,6 +77,7 @@
 // which waits for all of them, has returned the error.
 // [StreamWriter] and [StreamTo] adapt streams to package io.
 //
+//   - If an item's context is done before it is sent, only that item returns the error, with [NotRun]. The stream goes on without it.
 //   - If goroutines share the reference, the next call gets the error, and so does each goroutine whose item was lost. A goroutine's
 //     references from At to one key count as one reference.
 //   - If a method returns the reference, the caller's calls on it wait for the items, and fail if one has.
