@@ -19,6 +19,7 @@ import (
 //	old := oldgreeting.Greeter(vat.ToClient(v, greeter))
 //
 // The caller must release it. x can be of either kind. If v is nil, the client belongs to the vat that x came from.
+// A client for another vat doesn't have the interceptors that [Intercept] has added to a vatgen reference.
 func ToClient[C ref.Kind](v *Vat, x C) capnp.Client { return engine.ToClient(v.engine(), x) }
 
 // FromClient returns a reference to the same object as c, a capnpc-go client:

@@ -1,6 +1,7 @@
 package ref_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -66,6 +67,33 @@ func TestRelayCycleAcrossVats(t *testing.T) {
 		relayY.Connect(vat.ToClient(b, x))
 		if _, err := callGreet(t.Context(), x, ""); err == nil || !strings.Contains(err.Error(), "goes in a circle") {
 			t.Errorf("greet() = %v", err)
+		}
+	})
+}
+
+// Intercept and FromClient keep the interceptors of another vat's reference, and each runs once.
+func TestInterceptorsOfOtherVat(t *testing.T) {
+	inTwoVats(t, func(t *testing.T, a, b *vat.Vat) {
+		var seen []string
+		named := func(name string) vat.ClientInterceptor {
+			return func(ctx context.Context, _ vat.ClientCall, next nextFunc) error {
+				seen = append(seen, name)
+				return next(ctx)
+			}
+		}
+		x := vat.Intercept(a, newShop(&shop{greet: polite}), named("inner"))
+		for _, tt := range []struct {
+			name, want string
+			x          ref.Ref
+		}{
+			{"nested", "outer inner", vat.Intercept(b, x, named("outer"))},
+			{"nested client", "outer inner", vat.FromClient[ref.Ref](b, vat.Intercept(b, vat.ToClient(a, x), named("outer")))},
+			{"converted", "inner", vat.FromClient[ref.Ref](b, vat.ToClient(a, x))},
+		} {
+			seen = nil
+			if _, err := callGreet(t.Context(), tt.x, ""); err != nil || strings.Join(seen, " ") != tt.want {
+				t.Errorf("%s: greet() = %v, through %v, want %s", tt.name, err, seen, tt.want)
+			}
 		}
 	})
 }
