@@ -3,7 +3,6 @@ package campaign
 import (
 	"context"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -16,8 +15,8 @@ import (
 	"github.com/vatwork/vatwork/vat/kernel"
 )
 
-// revokeWithin bounds one vat.Retry of Revoke, unless hosts pass calls on.
-const revokeWithin = 20 * time.Second
+// These bound one vat.Retry of Revoke. The second applies if hosts pass calls on.
+const revokeWithin, revokeOrphansWithin = 20 * time.Second, 3 * time.Minute
 
 // logins has a client use references that have come through narrowed ones, and revokes those during faults. The sequence of a call names its
 // login.
@@ -32,7 +31,7 @@ type logins struct {
 }
 
 // checkRevoke checks that no method starts, and none that is running goes on, after Revoke has returned nil. With pipelines,
-// the hosts pass calls on to each other, so Revoke may report that it has lost one of them.
+// the hosts pass calls on to each other, so Revoke has to wait for those that are lost.
 func checkRevoke(t *testing.T, sim *nodetest.Simulation, pipelines bool) {
 	ctx, r := t.Context(), rand.New(rand.NewPCG(sim.Rand().Uint64(), 0))
 	l := &logins{t: t, sim: sim, hosts: []string{"a", "b"}, isRevoked: map[string]bool{}}
@@ -63,9 +62,8 @@ func checkRevoke(t *testing.T, sim *nodetest.Simulation, pipelines bool) {
 
 		began := time.Now()
 		err = vat.Retry(ctx, func() error { return grant.Revoke(ctx) })
-		isLost := pipelines && err != nil && strings.Contains(err.Error(), "the host of a derived reference was lost")
-		if err != nil && !isLost || !pipelines && time.Since(began) > revokeWithin {
-			t.Errorf("revocation: login %s: %v after %v", login, err, time.Since(began))
+		if took := time.Since(began); err != nil || took > revokeOrphansWithin || !pipelines && took > revokeWithin {
+			t.Errorf("revocation: login %s: %v after %v", login, err, took)
 		}
 		l.mu.Lock()
 		l.isRevoked[login] = err == nil

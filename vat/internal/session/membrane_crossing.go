@@ -121,7 +121,7 @@ func (c *crossing) returned() {
 		c.track()
 	}
 	if c.isOrphaned() {
-		c.membrane.AwaitOrphans()
+		c.membrane.AwaitOrphans(c.inner.failure)
 	}
 	c.outer.take(&c.inner)
 	c.outer = nil // The results keep c in memory, and must not keep the crossings in front of it.

@@ -16,17 +16,15 @@ import (
 // answer to its probes, and another if it has sent data just before the first was over.
 const orphanTime = 2 * time.Minute
 
-var errOrphaned = rpc.Disconnect("a call was lost with a connection, and can start until the other node notices that, within %v", orphanTime)
-
-// A orphanWait is the wait of a membrane for its orphaned calls. It counts in Membrane.departed.
+// An orphanWait is the wait of a membrane for its orphaned calls. It counts in Membrane.departed.
 type orphanWait Membrane
 
 func (*orphanWait) defers() bool    { return false }
 func (*orphanWait) isCleanup() bool { return true }
 func (w *orphanWait) expire()       { (*Membrane)(w).endOrphanWait(nil) }
 
-// AwaitOrphans makes WhenSettled wait until a call that is orphaned now can no longer begin.
-func (m *Membrane) AwaitOrphans() {
+// AwaitOrphans makes WhenSettled wait until a call that is orphaned now can no longer begin. loss says which connection was lost.
+func (m *Membrane) AwaitOrphans(loss error) {
 	if m.ignoresOrphans {
 		return
 	}
@@ -34,6 +32,7 @@ func (m *Membrane) AwaitOrphans() {
 		m.Expect()
 	}
 	v := m.vat
+	m.orphaned = loss
 	delete(v.deadlines, m.orphansUntil)
 	m.orphansUntil = v.setDeadline(deadline{at: v.now + orphanTime, wait: (*orphanWait)(m)})
 }
@@ -41,7 +40,11 @@ func (m *Membrane) AwaitOrphans() {
 // IgnoreOrphans makes later calls of WhenSettled not wait for orphaned calls. Those that are waiting get an error.
 func (m *Membrane) IgnoreOrphans() {
 	m.ignoresOrphans = true
-	m.endOrphanWait(errOrphaned)
+	m.endOrphanWait(m.orphanError())
+}
+
+func (m *Membrane) orphanError() error {
+	return rpc.Disconnect("a lost call can start until the other node notices the loss, within %v: %v", orphanTime, m.orphaned)
 }
 
 func (m *Membrane) endOrphanWait(doubt error) {
@@ -52,7 +55,7 @@ func (m *Membrane) endOrphanWait(doubt error) {
 	}
 }
 
-// isOrphaned reports whether err, which may be nil, is the exception of a orphaned call.
+// isOrphaned reports whether err, which may be nil, is the exception of an orphaned call.
 func isOrphaned(err error) bool {
 	e, _ := err.(*rpc.Exception)
 	return e.IsOrphaned()
