@@ -214,6 +214,24 @@ func TestUnreportedFailureIsDeadLetter(t *testing.T) {
 	})
 }
 
+func TestStopReportsUnreportedFailure(t *testing.T) {
+	simulateFile(t, plainFile, func(w *world) {
+		ctx := w.Context()
+		kept, reported := w.open(w.front), w.open(w.front)
+		fixture.Check(w.T, errors.Join(kept.Write(ctx, 0), reported.Write(ctx, 0)))
+		w.wantFull("Done", errorOfDone(ctx, reported))
+		fixture.Check(w.T, w.front.Close())
+		if n := w.front.Vat().DeadLetters(); n != 1 {
+			w.Errorf("there are %d dead letters after the stop, want 1", n)
+		}
+		kept.Release()
+		reported.Release()
+		if time.Sleep(time.Second); w.front.Vat().DeadLetters() != 1 {
+			w.Errorf("there are %d dead letters, want 1", w.front.Vat().DeadLetters())
+		}
+	})
+}
+
 type counted struct {
 	writer
 	ended *atomic.Int32

@@ -45,7 +45,7 @@ type Stream struct {
 	all            *run   // of the whole reference; may be nil
 	bySender       map[uintptr]*run
 	failed         *run      // of the whole reference, if its failure refuses items; otherwise nil
-	lost           func()    // reports the failure if the program never gets it; may be nil
+	lost           *Loss     // the failure, until the program gets it; may be nil
 	waiters        []waiter  // see Link.Await
 	earlier        []*Stream // see Continue
 }
@@ -245,7 +245,10 @@ func (s *Stream) renewLocked() {
 func (s *Stream) Close() (lost func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lost, s.lost, s.isClosed = s.lost, nil, true
+	if s.lost.remove() {
+		lost = s.lost.Report
+	}
+	s.lost, s.isClosed = nil, true
 	return lost
 }
 
@@ -295,6 +298,7 @@ func (s *Stream) reportLocked(runs ...*run) {
 	if s.isFinal {
 		return
 	}
+	s.lost.remove()
 	s.lost = nil
 	for _, r := range runs {
 		if r != nil {
@@ -376,16 +380,15 @@ func (x *Item) joinLocked(r *run) {
 	}
 }
 
-// End records the outcome of x, once. lost reports err if the program never gets it: see Stream.Close. It may be nil, and End may
-// call it.
-func (x *Item) End(err error, lost func()) {
+// End records the outcome of x, once. lost is reported if the program never gets err, perhaps by End itself. It may be nil.
+func (x *Item) End(err error, lost *Loss) {
 	for _, f := range x.end(err, lost) {
 		f()
 	}
 }
 
 // end returns the functions that are due.
-func (x *Item) end(err error, lost func()) (due []func()) {
+func (x *Item) end(err error, lost *Loss) (due []func()) {
 	s := x.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -416,9 +419,11 @@ func (x *Item) end(err error, lost func()) (due []func()) {
 	x.hasFailed = true
 	if s.failed == nil && lost != nil && !x.runs[0].isReported {
 		if s.isClosed {
-			due = append(due, lost)
+			due = append(due, lost.Report)
 		} else {
+			s.lost.remove()
 			s.lost = lost
+			lost.add()
 		}
 	}
 	if !x.runs[0].isHandedOver { // Otherwise s may have started over after an earlier item of that run.
