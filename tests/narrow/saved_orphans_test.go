@@ -56,3 +56,32 @@ func TestOrphanDelaysOnlyItsSavedReference(t *testing.T) {
 		})
 	}
 }
+
+// TestOrphanBehindChainDelaysOnlyItsChain loses a call through a reference that was derived in three steps, and has already been revoked.
+func TestOrphanBehindChainDelaysOnlyItsChain(t *testing.T) {
+	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
+		bob := w.Node("bob")
+		f := forwarder{next: w.carolAt(ctx, "bob")}
+		open := func(context.Context, api.Empty) (api.ReceiverServer, error) { return f, nil }
+		must(saved.Serve(ctx, bob, saved.ServeOptions{}, saved.Implement(recorders, api.ReceiverMethods, open)))
+		store := must(saved.Open(ctx, bob, saved.Options{}))
+		defer store.Close()
+		defer w.Heal()
+		uri, unrelated := must(store.SaveKey(ctx, "recorder", "a")), must(store.SaveKey(ctx, "recorder", "b"))
+		chain := []string{uri}
+		for range 3 {
+			uri = must(saved.Save(ctx, must(saved.Restore[api.Receiver](ctx, bob, uri))))
+			chain = append(chain, uri)
+		}
+		w.orphan(ctx, must(saved.Restore[api.Receiver](ctx, bob, uri)), "bob", time.Hour)
+
+		for _, i := range []int{3, 2, 1, 1, 0} {
+			if err := store.Revoke(ctx, chain[i]); !exc.IsType(err, exc.Disconnected) {
+				t.Errorf("Revoke(chain[%d]): %v, want disconnected", i, err)
+			}
+		}
+		if err := store.Revoke(ctx, unrelated); err != nil {
+			t.Errorf("Revoke(unrelated): %v", err)
+		}
+	})
+}

@@ -31,13 +31,17 @@ type removal struct {
 
 // revokeAndWait revokes a reference and those derived from it, and waits until none of their calls can begin at any node.
 func (s *Store) revokeAndWait(ctx context.Context, d link.Digest) error {
+	earlier := func() []link.Digest { return s.inUse.endedWhere(revokedWith(d)) }
+	if r, err := s.read(ctx, d); err == nil { // Damaged references can be revoked, too.
+		earlier = func() []link.Digest { return append(s.inUse.endedUnder(r.root(), revokedWith(d)), d) }
+	}
 	digests := []link.Digest{d}
-	return s.revokeAndWaitAt(ctx, s.linkedKinds(ctx, digests), digests, revokedWith(d))
+	return s.revokeAndWaitAt(ctx, s.linkedKinds(ctx, digests), digests, earlier)
 }
 
 // awaitRevoked is like revokeAndWait, for a reference that is already gone: the caller may be repeating a revocation.
 func (s *Store) awaitRevoked(ctx context.Context, prefix link.Digest) error {
-	return s.revokeAndWaitAt(ctx, anyKind, nil, revokedWith(prefix))
+	return s.revokeAndWaitAt(ctx, anyKind, nil, func() []link.Digest { return s.inUse.endedWhere(revokedWith(prefix)) })
 }
 
 // revokedWith matches the reference whose digest has a prefix, and those derived from it. It also matches all references that were
@@ -49,13 +53,13 @@ func revokedWith(prefix link.Digest) endedFilter {
 }
 
 // revokeAndWaitAt is like revokeAndWait. isLinked matches the kinds of durable objects that the references may lead to. It also waits for
-// the already ended references that earlier matches. Waiting for all would let one lost call delay unrelated callers for minutes.
-func (s *Store) revokeAndWaitAt(ctx context.Context, isLinked func(kind string) bool, digests []link.Digest, earlier endedFilter) error {
+// the already ended references that earlier returns. Waiting for all would let one lost call delay unrelated callers for minutes.
+func (s *Store) revokeAndWaitAt(ctx context.Context, isLinked func(kind string) bool, digests []link.Digest, earlier func() []link.Digest) error {
 	ended, err := s.revoke(ctx, link.ErrRevoked, digests...)
 	if err != nil {
 		return err
 	}
-	ended = append(ended, s.inUse.endedWhere(earlier)...)
+	ended = append(ended, earlier()...)
 	if err := awaitCanceled(ctx, s.inUse.endedRelays(ended)); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
