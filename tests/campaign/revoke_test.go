@@ -15,8 +15,8 @@ import (
 	"github.com/vatwork/vatwork/vat/kernel"
 )
 
-// These bound one vat.Retry of Revoke. The second applies if hosts pass calls on.
-const revokeWithin, revokeOrphansWithin = 20 * time.Second, 3 * time.Minute
+// These bound one vat.Retry of Revoke. The second applies if hosts pass calls on: a minute to notice a cut link, and two for the lost calls.
+const revokeWithin, revokeOrphansWithin = 20 * time.Second, 185 * time.Second
 
 // logins has a client use references that have come through narrowed ones, and revokes those during faults. The sequence of a call names its
 // login.

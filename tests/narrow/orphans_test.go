@@ -76,6 +76,38 @@ func TestRevokeWaitsForOrphan(t *testing.T) {
 	}
 }
 
+// TestRevokeAsksHostOfOrphan expects a short wait if carol's machine shows that her session has ended.
+func TestRevokeAsksHostOfOrphan(t *testing.T) {
+	for name, fault := range map[string]func(w *world){
+		"crash":   func(w *world) { w.Kill(w.Node("carol")) },
+		"restart": func(w *world) { w.Kill(w.Node("carol")); w.Restart("carol") },
+		"reset":   func(w *world) { w.Partition("carol"); w.Reset("bob"); w.Heal() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "crash" {
+				longtests.Extra(t)
+			}
+			simulate(t, func(t *testing.T, ctx context.Context, w *world) {
+				x, grant, err := vat.Narrow(ctx, w.Node("bob").Vat(), vatwork.Find[api.Receiver](w.Node("bob"), "carol"))
+				check(errors.Join(err, call(ctx, x, 0)))
+				start(func() error { return w.carolAt(ctx, "carol").Tell(ctx, 8, api.Sender{}) })
+				lost := start(func() error { _, err := x.Call(ctx, 1, api.Sender{}); return err })
+				busy := w.running.Load()
+				check(errors.Join(x.Tell(vat.OneWay(ctx), 0, api.Sender{}), x.Stream(ctx, 2, api.Sender{})))
+				time.Sleep(100 * time.Millisecond)
+				fault(w)
+				<-lost
+				if took := revoke(t, grant); took > 5*time.Second {
+					t.Errorf("the revocation has taken %v", took)
+				}
+				if time.Sleep(10 * time.Second); len(w.record()) > 1 || w.running.Load() != busy {
+					t.Errorf("carol has run a lost call, item or message; her record is %v", w.record())
+				}
+			})
+		})
+	}
+}
+
 // TestRevokeWaitsForOrphanOfOtherNode has a call that bob passes on to dave, who loses it. Only its exception tells bob so.
 func TestRevokeWaitsForOrphanOfOtherNode(t *testing.T) {
 	for _, timeout := range []time.Duration{time.Hour, 0} {

@@ -1,13 +1,15 @@
 package session
 
 import (
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // A call is orphaned if it was lost with a session that the peer hasn't aborted. The peer may be cut off, with the call in a queue, and
-// nobody can cancel it there. So the membranes that the call has crossed confirm no revocation until the peer must have ended the session, too.
+// nobody can cancel it there. So the membranes that the call has crossed confirm no revocation until the peer has ended the session, too.
 //
 // The exception of such a call says so, and reaches a membrane through tail calls and relays in other vats. A method's own error doesn't,
 // because a revocation doesn't wait for the other calls that a method makes.
@@ -16,49 +18,93 @@ import (
 // answer to its probes, and another if it has sent data just before the first was over.
 const orphanTime = 2 * time.Minute
 
-// An orphanWait is the wait of a membrane for its orphaned calls. It counts in Membrane.departed.
-type orphanWait Membrane
+// ErrNoListener is the cause of a session's error if the peer's machine has refused the connection, as it does after a crash.
+var ErrNoListener = errors.New("nothing listens at the peer's addresses")
 
-func (*orphanWait) defers() bool    { return false }
-func (*orphanWait) isCleanup() bool { return true }
-func (w *orphanWait) expire()       { (*Membrane)(w).endOrphanWait(nil) }
+// An orphanWait is the wait of a membrane for orphaned calls. It counts in Membrane.departed. If this vat has lost the session itself, it
+// dials the peer, because a new session or a refused connection shows that the old one has ended there.
+type orphanWait struct {
+	membrane *Membrane
+	peer     *rpc.LostPeer  // nil if this vat can't ask it
+	loss     *rpc.Exception // of the latest call
+	until    time.Duration  // by Core.now
+	deadline int            // a key in Core.deadlines
+	session  *Session       // a later one with peer, or nil
+}
 
-// AwaitOrphans makes WhenSettled wait until a call that is orphaned now can no longer begin. loss says which connection was lost.
-func (m *Membrane) AwaitOrphans(loss error) {
+// AwaitOrphans makes WhenSettled wait until the calls that were lost for the given reason can no longer begin.
+func (m *Membrane) AwaitOrphans(loss *rpc.Exception) {
 	if m.ignoresOrphans {
 		return
 	}
-	if m.orphansUntil == 0 {
-		m.Expect()
+	until := m.vat.now + orphanTime
+	for _, w := range m.orphans {
+		if w.peer == loss.LostPeer {
+			w.loss, w.until = loss, until
+			return
+		}
 	}
-	v := m.vat
-	m.orphaned = loss
-	delete(v.deadlines, m.orphansUntil)
-	m.orphansUntil = v.setDeadline(deadline{at: v.now + orphanTime, wait: (*orphanWait)(m)})
+	w := &orphanWait{membrane: m, peer: loss.LostPeer, loss: loss, until: until}
+	m.orphans = append(m.orphans, w)
+	m.Expect()
+	w.awaitTick()
 }
 
 // IgnoreOrphans makes later calls of WhenSettled not wait for orphaned calls. Those that are waiting get an error.
 func (m *Membrane) IgnoreOrphans() {
 	m.ignoresOrphans = true
-	m.endOrphanWait(m.orphanError())
-}
-
-func (m *Membrane) orphanError() error {
-	return rpc.Disconnect("a lost call can start until the other node notices the loss, within %v: %v", orphanTime, m.orphaned)
-}
-
-func (m *Membrane) endOrphanWait(doubt error) {
-	if m.orphansUntil != 0 {
-		delete(m.vat.deadlines, m.orphansUntil)
-		m.orphansUntil = 0
-		m.confirm(doubt)
+	for len(m.orphans) > 0 {
+		m.orphans[0].end(m.orphans[0].err())
 	}
 }
 
-// isOrphaned reports whether err, which may be nil, is the exception of an orphaned call.
-func isOrphaned(err error) bool {
-	e, _ := err.(*rpc.Exception)
-	return e.IsOrphaned()
+func (w *orphanWait) awaitTick() {
+	v := w.membrane.vat
+	w.deadline = v.setDeadline(deadline{at: v.now, wait: w})
+}
+
+func (*orphanWait) defers() bool    { return false }
+func (*orphanWait) isCleanup() bool { return true }
+
+// expire implements expirer.
+func (w *orphanWait) expire() {
+	v, s := w.membrane.vat, w.session
+	if v.now >= w.until || s != nil && (s.isHeard || errors.Is(s.Err(), ErrNoListener)) {
+		w.end(nil)
+		return
+	}
+	w.awaitTick()
+	switch {
+	case s != nil && !s.hasEnded():
+		s.Probe()
+	case w.peer != nil && v.hasRoomForSession(w.peer.ID):
+		w.session = v.Session(w.peer.ID)
+		w.session.AddAddresses(w.peer.Addresses)
+	}
+}
+
+func (w *orphanWait) err() error {
+	return rpc.Disconnect("a lost call can start until the other node notices the loss, within %v: %v", orphanTime, w.loss)
+}
+
+func (w *orphanWait) end(doubt error) {
+	m := w.membrane
+	delete(m.vat.deadlines, w.deadline)
+	m.orphans = slices.DeleteFunc(m.orphans, func(other *orphanWait) bool { return other == w })
+	m.confirm(doubt)
+}
+
+// lossOf returns the error with which s ends now.
+func (s *Session) lossOf(err error) *rpc.Exception {
+	loss := disconnected(err).Lost(s.peer)
+	if !s.IsOpen() || s.isAborted || errors.Is(loss, rpc.ErrClosed) || !s.reportsOrphans() {
+		return loss.WithOrphaned(false)
+	}
+	orphaned := *loss.WithOrphaned(true)
+	if !s.DialsOnly() {
+		orphaned.LostPeer = &rpc.LostPeer{ID: s.peer, Addresses: s.Addresses()}
+	}
+	return &orphaned
 }
 
 // isOrphaned reports whether c has returned, but its method may yet begin.
