@@ -108,26 +108,39 @@ func TestRevokeAsksHostOfOrphan(t *testing.T) {
 	}
 }
 
-// TestRevokeWaitsForOrphanOfOtherNode has a call that bob passes on to dave, who loses it. Only its exception tells bob so.
+// TestRevokeWaitsForOrphanOfOtherNode has a call that bob passes on to dave, who loses it. Only its exception tells bob so. That bob can
+// reach carol says nothing about dave's session with her, unless she has restarted.
 func TestRevokeWaitsForOrphanOfOtherNode(t *testing.T) {
-	for _, timeout := range []time.Duration{time.Hour, 0} {
-		t.Run(timeout.String(), func(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		timeout time.Duration // of dave's tail call
+		fault   func(w *world)
+		waits   bool
+	}{
+		{"partition", 0, func(w *world) { w.Partition("carol") }, true},
+		{"partition and awaited", time.Hour, func(w *world) { w.Partition("carol") }, true},
+		{"cut link", 0, func(w *world) { w.PartitionOneWay("dave", "carol") }, true},
+		{"crash", 0, func(w *world) { w.Kill(w.Node("carol")) }, false},
+		{"restart", 0, func(w *world) { w.Kill(w.Node("carol")); w.Restart("carol") }, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
 			longtests.Extra(t)
 			simulate(t, func(t *testing.T, ctx context.Context, w *world) {
-				f := forwarder{next: w.carolAt(ctx, "dave"), timeout: timeout}
+				f, carol := forwarder{next: w.carolAt(ctx, "dave"), timeout: tt.timeout}, w.Node("carol").Vat().ID()
 				check(vatwork.Publish(ctx, w.Node("dave"), "host", api.NewReceiver(f)))
 				x, grant := w.narrow(ctx, forwarder{next: must(vatwork.Lookup[api.Receiver](ctx, w.Node("bob"), "host"))})
 				check(call(ctx, x, 0))
-				start(func() error { return w.carolAt(ctx, "carol").Tell(ctx, 25, api.Sender{}) })
+				start(func() error { return w.carolAt(ctx, "carol").Tell(ctx, 100, api.Sender{}) })
 				lost := start(func() error { _, err := x.Call(ctx, 1, api.Sender{}); return err })
-				w.Partition("carol")
-				if id, _ := vat.LostVat(<-lost); id != w.Node("carol").Vat().ID() {
+				tt.fault(w)
+				if id, _ := vat.LostVat(<-lost); id != carol {
 					t.Fatalf("the call hasn't failed for the loss of carol, but of %q", id)
 				}
-				if took := revoke(t, grant); took < time.Minute {
-					t.Errorf("the revocation has succeeded after %v, before carol must have noticed", took)
+				if took := revoke(t, grant); tt.waits && took < time.Minute || !tt.waits && took > 5*time.Second {
+					t.Errorf("the revocation has succeeded after %v", took)
 				}
 				w.Heal()
+				time.Sleep(100 * time.Second)
 			})
 		})
 	}

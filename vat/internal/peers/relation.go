@@ -17,6 +17,7 @@ func (p *peer) locate(c transport.Conn, listed []string) {
 	near := slices.DeleteFunc(slices.Clone(announced), func(a string) bool { return !isNear(a) })
 	p.isNear = isNear(c.RemoteAddr())
 	p.session.SetRemoteAddr(tcpAddr(c.RemoteAddr()))
+	p.session.SetEpoch(c.Peer().Epoch)
 	p.session.SetBranching((c.Peer().Features & c.Local().Features).Has(1 << vatnet.Feature_branches))
 	p.session.Locate(listed, slices.DeleteFunc(announced, isNear), near, p.isNear)
 	if len(listed) > 0 || transport.VatID(p.id).IsTwoParty() || !isClient(c.Local().Addrs()) {

@@ -21,15 +21,14 @@ const orphanTime = 2 * time.Minute
 // ErrNoListener is the cause of a session's error if the peer's machine has refused the connection, as it does after a crash.
 var ErrNoListener = errors.New("nothing listens at the peer's addresses")
 
-// An orphanWait is the wait of a membrane for orphaned calls. It counts in Membrane.departed. If this vat has lost the session itself, it
-// dials the peer, because a new session or a refused connection shows that the old one has ended there.
+// An orphanWait is the wait of a membrane for orphaned calls. It counts in Membrane.departed. It dials the peer, because a
+// refused connection or a restart shows that the calls are gone. If this vat has lost the session itself, so does any new one.
 type orphanWait struct {
 	membrane *Membrane
-	peer     *rpc.LostPeer  // nil if this vat can't ask it
 	loss     *rpc.Exception // of the latest call
 	until    time.Duration  // by Core.now
 	deadline int            // a key in Core.deadlines
-	session  *Session       // a later one with peer, or nil
+	session  *Session       // a later one with the loss's peer, or nil
 }
 
 // AwaitOrphans makes WhenSettled wait until the calls that were lost for the given reason can no longer begin.
@@ -39,12 +38,12 @@ func (m *Membrane) AwaitOrphans(loss *rpc.Exception) {
 	}
 	until := m.vat.now + orphanTime
 	for _, w := range m.orphans {
-		if w.peer == loss.LostPeer {
-			w.loss, w.until = loss, until
+		if w.loss.LostPeer() == loss.LostPeer() && (w.loss.LostAddresses == nil) == (loss.LostAddresses == nil) {
+			w.loss, w.until, w.session = loss, until, nil
 			return
 		}
 	}
-	w := &orphanWait{membrane: m, peer: loss.LostPeer, loss: loss, until: until}
+	w := &orphanWait{membrane: m, loss: loss, until: until}
 	m.orphans = append(m.orphans, w)
 	m.Expect()
 	w.awaitTick()
@@ -68,20 +67,34 @@ func (*orphanWait) isCleanup() bool { return true }
 
 // expire implements expirer.
 func (w *orphanWait) expire() {
-	v, s := w.membrane.vat, w.session
-	if v.now >= w.until || s != nil && (s.isHeard || errors.Is(s.Err(), ErrNoListener)) {
+	v, s, peer := w.membrane.vat, w.session, w.loss.LostPeer().ID
+	if v.now >= w.until || w.isConfirmed() {
 		w.end(nil)
 		return
 	}
 	w.awaitTick()
 	switch {
 	case s != nil && !s.hasEnded():
-		s.Probe()
-	case w.peer != nil && v.hasRoomForSession(w.peer.ID):
-		w.session = v.Session(w.peer.ID)
-		w.session.AddAddresses(w.peer.Addresses)
+		if !s.isHeard {
+			s.Probe()
+		}
+	case peer != "" && peer != v.cfg.ID && v.hasRoomForSession(peer):
+		w.session = v.Session(peer)
+		w.session.AddAddresses(w.loss.LostAddresses)
 	}
 }
+
+// isConfirmed reports whether the peer is known to have none of the calls any more.
+func (w *orphanWait) isConfirmed() bool {
+	s := w.session
+	if s == nil {
+		return false
+	}
+	return errors.Is(s.Err(), ErrNoListener) || s.isHeard && (w.loss.LostAddresses != nil || s.epoch > w.loss.LostPeer().Epoch)
+}
+
+// SetEpoch records the epoch of the peer's Hello, which increases with each of its restarts.
+func (s *Session) SetEpoch(epoch uint64) { s.epoch = epoch }
 
 func (w *orphanWait) err() error {
 	return rpc.Disconnect("a lost call can start until the other node notices the loss, within %v: %v", orphanTime, w.loss)
@@ -97,14 +110,13 @@ func (w *orphanWait) end(doubt error) {
 // lossOf returns the error with which s ends now.
 func (s *Session) lossOf(err error) *rpc.Exception {
 	loss := disconnected(err).Lost(s.peer)
-	if !s.IsOpen() || s.isAborted || errors.Is(loss, rpc.ErrClosed) || !s.reportsOrphans() {
-		return loss.WithOrphaned(false)
+	switch {
+	case !s.IsOpen() || s.isAborted || errors.Is(loss, rpc.ErrClosed) || !s.reportsOrphans():
+		return loss.NotOrphaned()
+	case s.DialsOnly():
+		return loss.OrphanedAt(rpc.LostPeer{}, nil)
 	}
-	orphaned := *loss.WithOrphaned(true)
-	if !s.DialsOnly() {
-		orphaned.LostPeer = &rpc.LostPeer{ID: s.peer, Addresses: s.Addresses()}
-	}
-	return &orphaned
+	return loss.OrphanedAt(rpc.LostPeer{ID: s.peer, Epoch: s.epoch}, s.Addresses())
 }
 
 // isOrphaned reports whether c has returned, but its method may yet begin.
