@@ -140,7 +140,7 @@ func (c *caller) pickSender(ctx context.Context, r *rand.Rand, u *upload, open f
 		client := vat.ToClient(c.at.Vat(), open())
 		return "capnpc-go", streamSender{
 			item:  func(n uint32) error { return client.SendStreamCall(ctx, u.request(2, n)) },
-			final: func() error { return await(client.SendCall(ctx, u.request(0, last))) },
+			final: func() error { return itemError(await(client.SendCall(ctx, u.request(0, last)))) },
 			end:   client.Release,
 		}
 	case n == 3 && c.name == "front":
@@ -173,6 +173,17 @@ func (u *upload) request(ordinal uint16, number uint32) capnp.Send {
 		Method: api.ReceiverMethods(nil, nil)[ordinal].Method, ArgsSize: capnp.ObjectSize{DataSize: 8, PointerCount: 1},
 		PlaceArgs: func(s capnp.Struct) error { s.SetUint32(0, number); return s.SetText(0, u.sequence) },
 	}
+}
+
+// itemError returns the error of an earlier item if go-capnp's client has refused a call because of it, and otherwise err. The client's
+// own error hides the item's type.
+func itemError(err error) error {
+	for e := err; e != nil; e = errors.Unwrap(e) {
+		if strings.HasPrefix(e.Error(), "stream error: ") && errors.Unwrap(e) != nil {
+			err = errors.Unwrap(e)
+		}
+	}
+	return err
 }
 
 func await(answer *capnp.Answer, release capnp.ReleaseFunc) error {
