@@ -155,8 +155,8 @@ func (g *Grant) ask(ctx context.Context, object ref.Ref, t terms) (narrowed ref.
 // succeeds when its lease has ended, within 20 seconds.
 //
 // No lease stops a call that was passed on to another node, as with [Tail]. If its connection is lost, that node can start it until it
-// notices the loss. So Revoke fails for two minutes, unless that node has restarted, refuses connections, or has reconnected to the
-// revoking node that lost the call. It always takes that long after the loss of a derived reference's host that has ever passed one on.
+// notices the loss. So Revoke fails for two minutes, unless that node has restarted or refuses connections.
+// It always takes that long after the loss of a derived reference's host that has ever passed one on.
 //
 // A method that is called through the reference, such as a logout, can call Revoke. That cancels its own context, so give Revoke and
 // Retry one from [context.WithoutCancel].

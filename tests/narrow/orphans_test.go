@@ -76,12 +76,11 @@ func TestRevokeWaitsForOrphan(t *testing.T) {
 	}
 }
 
-// TestRevokeAsksHostOfOrphan expects a short wait if carol's machine shows that her session has ended.
+// TestRevokeAsksHostOfOrphan expects a short wait if carol's machine shows that her process has ended.
 func TestRevokeAsksHostOfOrphan(t *testing.T) {
 	for name, fault := range map[string]func(w *world){
 		"crash":   func(w *world) { w.Kill(w.Node("carol")) },
 		"restart": func(w *world) { w.Kill(w.Node("carol")); w.Restart("carol") },
-		"reset":   func(w *world) { w.Partition("carol"); w.Reset("bob"); w.Heal() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "crash" {
@@ -144,6 +143,20 @@ func TestRevokeWaitsForOrphanOfOtherNode(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestNewSessionConfirmsNoOrphan replaces bob's session with dave, who can't cancel the call that he has passed on to carol.
+func TestNewSessionConfirmsNoOrphan(t *testing.T) {
+	longtests.Extra(t)
+	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
+		check(vatwork.Publish(ctx, w.Node("dave"), "host", api.NewReceiver(forwarder{next: w.carolAt(ctx, "dave")})))
+		x, grant := w.narrow(ctx, forwarder{next: must(vatwork.Lookup[api.Receiver](ctx, w.Node("bob"), "host"))})
+		w.orphan(ctx, x, "bob", time.Hour)
+		if took := revoke(t, grant); took < time.Minute {
+			t.Errorf("the revocation has succeeded after %v", took)
+		}
+		w.Heal()
+	})
 }
 
 // A linkForwarder is a durable object whose method Written grants a link, and revokes the previous one.

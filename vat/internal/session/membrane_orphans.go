@@ -9,7 +9,7 @@ import (
 )
 
 // A call is orphaned if it was lost with a session that the peer hasn't aborted. The peer may be cut off, with the call in a queue, and
-// nobody can cancel it there. So the membranes that the call has crossed confirm no revocation until the peer has ended the session, too.
+// nobody can cancel it there. So the membranes that the call has crossed confirm no revocation until the peer must have ended the session, too.
 //
 // The exception of such a call says so, and reaches a membrane through tail calls and relays in other vats. A method's own error doesn't,
 // because a revocation doesn't wait for the other calls that a method makes.
@@ -22,7 +22,7 @@ const orphanTime = 2 * time.Minute
 var ErrNoListener = errors.New("nothing listens at the peer's addresses")
 
 // An orphanWait is the wait of a membrane for orphaned calls. It counts in Membrane.departed. It dials the peer, because a
-// refused connection or a restart shows that the calls are gone. If this vat has lost the session itself, so does any new one.
+// refused connection or a restart shows that the calls are gone. A new session alone doesn't, because the peer may have passed them on.
 type orphanWait struct {
 	membrane *Membrane
 	loss     *rpc.Exception // of the latest call
@@ -38,7 +38,7 @@ func (m *Membrane) AwaitOrphans(loss *rpc.Exception) {
 	}
 	until := m.vat.now + orphanTime
 	for _, w := range m.orphans {
-		if w.loss.LostPeer() == loss.LostPeer() && (w.loss.LostAddresses == nil) == (loss.LostAddresses == nil) {
+		if w.loss.LostPeer() == loss.LostPeer() {
 			w.loss, w.until, w.session = loss, until, nil
 			return
 		}
@@ -73,12 +73,7 @@ func (w *orphanWait) expire() {
 		return
 	}
 	w.awaitTick()
-	switch {
-	case s != nil && !s.hasEnded():
-		if !s.isHeard {
-			s.Probe()
-		}
-	case peer != "" && peer != v.cfg.ID && v.hasRoomForSession(peer):
+	if (s == nil || s.hasEnded()) && peer != "" && peer != v.cfg.ID && v.hasRoomForSession(peer) {
 		w.session = v.Session(peer)
 		w.session.AddAddresses(w.loss.LostAddresses)
 	}
@@ -90,7 +85,7 @@ func (w *orphanWait) isConfirmed() bool {
 	if s == nil {
 		return false
 	}
-	return errors.Is(s.Err(), ErrNoListener) || s.isHeard && (w.loss.LostAddresses != nil || s.epoch > w.loss.LostPeer().Epoch)
+	return errors.Is(s.Err(), ErrNoListener) || s.epoch > w.loss.LostPeer().Epoch
 }
 
 // SetEpoch records the epoch of the peer's Hello, which increases with each of its restarts.
