@@ -21,7 +21,7 @@ const (
 	lostWait  = 65 * time.Second // if it was sent over the link, and so fails
 )
 
-// untilSilent is how long a peer takes to count as silent, with a margin.
+// untilSilent is how long a peer takes to count as silent after its last answer, with a margin.
 const untilSilent = 7 * time.Second
 
 // cutLength is the longest cut. It outlasts the connection, and a failed dial after that.
@@ -145,7 +145,13 @@ func (c *campaign) cutLink(r *rand.Rand) {
 			c.timed("the first "+d.name, lostWait, func() error { return ignoreExpected(d.run(from, ctx, r, via)) })
 		})
 	}
-	time.Sleep(untilSilent)
+	earliest := time.Now().Add(untilSilent)
+	c.timed("a handoff without calls", firstWait, func() error { // Returns that still arrive over a one-way cut postpone the silence.
+		x := via.Elsewhere(ctx, "")
+		defer x.Release()
+		return x.Resolve(ctx)
+	})
+	time.Sleep(time.Until(earliest))
 
 	for limit := firstWait; time.Now().Before(end); limit = laterWait {
 		_ = inParallel(r, len(detours), func(i int, r *rand.Rand) error {
