@@ -13,6 +13,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	. "github.com/vatwork/vatwork/saved"
 )
@@ -78,6 +79,9 @@ func TestRestoredSender(t *testing.T) {
 		"nobody can say": {laterRuns: 9, restarts: true, isLost: true, logs: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if tt.laterRuns > 1 {
+				longtests.Extra(t)
+			}
 			onStores(t, []string{"file"}, func(t *testing.T, run func(func(*depot))) {
 				r := &restoreTest{folder: fixture.ShortDir(t)}
 				var restore func(*depot)

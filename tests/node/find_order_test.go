@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -137,6 +138,9 @@ func TestMoveWithdrawsFromHungHost(t *testing.T) {
 	for _, kind := range []string{"plain", "actor", "pool"} {
 		for _, sender := range []string{"sender", "former"} {
 			t.Run(kind+"/"+sender, func(t *testing.T) {
+				if kind != "actor" {
+					longtests.Extra(t)
+				}
 				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 					m := startSlowMove(t, sim, kind, 40*time.Second, vatwork.AsStandby())
 					x, bystander := m.find(sender), m.find(sender)

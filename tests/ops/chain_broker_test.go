@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/testutil/gateapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -25,9 +26,12 @@ func (f forwardingTenant) Bucket(ctx context.Context) (gateapi.Bucket, error) {
 // forEachBroker runs f for each kind of login at the node "broker", and each kind of caller. The buckets are at "store". connect
 // returns a new caller's gate, which has never talked to the store.
 func forEachBroker(t *testing.T, run program, f func(t *testing.T, login, storeID string, connect func() gateapi.Gate)) {
-	for _, login := range []string{"stored", "found", "forwarding", "narrowed stored", "narrowed forwarding"} {
-		for _, caller := range []string{"member", "client", "intercepted"} {
+	for i, login := range []string{"stored", "found", "forwarding", "narrowed stored", "narrowed forwarding"} {
+		for j, caller := range []string{"member", "client", "intercepted"} {
 			t.Run(login+"/"+caller, func(t *testing.T) {
+				if i%3 != j { // The quick tests still have each login and each caller.
+					longtests.Extra(t)
+				}
 				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 					broker, store := sim.Start("broker"), sim.Start("store")
 					check(t, vatwork.Publish(t.Context(), store, "tenant", gateapi.NewTenant(chainStep{run: run})))

@@ -20,6 +20,7 @@ import (
 	_ "github.com/lib/pq"
 
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 )
 
@@ -53,13 +54,19 @@ func (v version) since(commit string) bool { return v.commit == commit || v.afte
 
 func (v version) after(commit string) bool { return slices.Contains(v.earlier, commit) }
 
-// forVersions runs f as a subtest for a commit and all later ones.
+// forVersions runs f as a subtest for a commit and all later ones. Those between the first and the last are further variants.
 func forVersions(t *testing.T, since string, f func(*testing.T, version)) {
 	var earlier []string
-	for line := range strings.Lines(string(fixture.Must(os.ReadFile("testdata/versions")))) {
+	lines := slices.Collect(strings.Lines(string(fixture.Must(os.ReadFile("testdata/versions")))))
+	for i, line := range lines {
 		v := version{strings.Fields(line)[0], earlier}
 		if v.since(since) {
-			t.Run(v.commit, func(t *testing.T) { f(t, v) })
+			t.Run(v.commit, func(t *testing.T) {
+				if v.commit != since && i < len(lines)-1 {
+					longtests.Extra(t)
+				}
+				f(t, v)
+			})
 		}
 		earlier = append(earlier, v.commit)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/tests/twoparty"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -169,6 +170,7 @@ func TestReconnectingIsNoMove(t *testing.T) {
 }
 
 func TestStreamSpreadOverGroup(t *testing.T) {
+	longtests.Extra(t)
 	simulateFile(t, balanced, func(w *world) {
 		w.offer("store", "file", plainObject(writer{file: &w.file}), vatwork.InGroup())
 		for _, s := range uploaders {

@@ -71,7 +71,7 @@ func (w *world) wantFailure(s uploader, u upload, text string, items ...uint32) 
 func TestFinalCallNeedsEveryItem(t *testing.T) {
 	for _, r := range receivers {
 		t.Run(r.name, func(t *testing.T) {
-			if r.name != "pool" && r.name != "handed off" && r.name != "durable" {
+			if r.name != "handed off" {
 				longtests.Extra(t)
 			}
 			simulateFile(t, r.kind, func(w *world) {
@@ -140,6 +140,7 @@ func TestFinalCallFailsIfNameMoves(t *testing.T) {
 }
 
 func TestDurableObjectStaysTheSame(t *testing.T) {
+	longtests.Extra(t)
 	simulateFile(t, durable, func(w *world) {
 		w.acrossMove(func() { w.serveFiles("b") }, func(s uploader, half, _, _ upload) {
 			w.file.items = 2
