@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -73,6 +74,10 @@ func (w *orphanWait) expire() {
 		return
 	}
 	w.awaitTick()
+	if m := w.membrane; len(m.waiters) > 0 && v.Drain.Phase() > stop.Serving { // Their wait would use up the grace period.
+		m.doubt = w.err()
+		m.tellWaiters()
+	}
 	if (s == nil || s.hasEnded()) && peer != "" && peer != v.cfg.ID && v.hasRoomForSession(peer) {
 		w.session = v.Session(peer)
 		w.session.AddAddresses(w.loss.LostAddresses)
