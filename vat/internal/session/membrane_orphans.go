@@ -74,13 +74,15 @@ func (w *orphanWait) expire() {
 		return
 	}
 	w.awaitTick()
-	if m := w.membrane; len(m.waiters) > 0 && v.Drain.Phase() > stop.Serving { // Their wait would use up the grace period.
-		m.doubt = w.err()
-		m.tellWaiters()
-	}
 	if (s == nil || s.hasEnded()) && peer != "" && peer != v.cfg.ID && v.hasRoomForSession(peer) {
 		w.session = v.Session(peer)
 		w.session.AddAddresses(w.loss.LostAddresses)
+	}
+	// A stop waits for the first dial only. The rest of the wait would use up its grace period.
+	isFirstDial := s == nil && w.session != nil
+	if m := w.membrane; len(m.waiters) > 0 && v.Drain.Phase() > stop.Serving && !isFirstDial {
+		m.doubt = w.err()
+		m.tellWaiters()
 	}
 }
 
