@@ -39,7 +39,15 @@ func (r *rig) spawnB(handlers on) *actor.PID {
 
 // tick makes a scheduler send "tick" ten times a second, until the test ends.
 func (r *rig) tick(to *actor.PID) (cancel func()) {
-	return scheduler.NewTimerScheduler(r.root).SendRepeatedly(0, 100*time.Millisecond, to, "tick")
+	return betweenTicks(scheduler.NewTimerScheduler(r.root).SendRepeatedly(0, 100*time.Millisecond, to, "tick"))
+}
+
+// betweenTicks delays cancel until no tick is running, because protoactor-go's scheduler has a data race between the two.
+func betweenTicks(cancel scheduler.CancelFunc) func() {
+	return func() {
+		synctest.Wait()
+		cancel()
+	}
 }
 
 func (r *rig) pool(size int, handlers on) *actor.Props {
@@ -284,7 +292,7 @@ func TestStopIgnoresOtherMessages(t *testing.T) {
 			r.spawnWithChild(on{"tick": sleep, "Started": func(c actor.Context) {
 				cancel <- scheduler.NewTimerScheduler(c).RequestRepeatedly(0, 100*time.Millisecond, c.Self(), "tick")
 			}})
-			return <-cancel
+			return betweenTicks(<-cancel)
 		},
 		"ticks that a parent answers while its child stops": func(r *rig) func() {
 			return r.tick(r.spawn(r.props("a", on{"Started": spawning("child", r.props("child", on{"Stopping": sleep})),
@@ -315,7 +323,7 @@ func TestStopIgnoresOtherMessages(t *testing.T) {
 		},
 		"ticks that aren't comparable": func(r *rig) func() {
 			r.spawnWithChild(on{"other": sleep})
-			return scheduler.NewTimerScheduler(r.root).SendRepeatedly(0, 100*time.Millisecond, r.below("child"), []int{1})
+			return betweenTicks(scheduler.NewTimerScheduler(r.root).SendRepeatedly(0, 100*time.Millisecond, r.below("child"), []int{1}))
 		},
 		"a stashed tick": func(r *rig) func() {
 			r.spawnWithChild(on{"tick": actor.Context.Stash})

@@ -94,7 +94,7 @@ func TestShutdownEndsEndlessActors(t *testing.T) {
 	}
 	run(t, "ticks", func(r *rig) {
 		pid := r.spawn(r.props("a", on{"tick": work}))
-		defer scheduler.NewTimerScheduler(r.root).SendRepeatedly(0, 3*time.Millisecond, pid, "tick")()
+		defer betweenTicks(scheduler.NewTimerScheduler(r.root).SendRepeatedly(0, 3*time.Millisecond, pid, "tick"))()
 		wantEnd(r)
 	})
 	run(t, "messages to itself", func(r *rig) {
