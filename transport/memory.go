@@ -175,7 +175,7 @@ func (n *memNetwork) partner(id VatID) (*memNetwork, error) {
 // passHello encodes and decodes the hello of one vat as if it were sent to another one. The result
 // is what the receiver knows of the sender.
 func passHello(sender, receiver Hello) (Hello, error) {
-	frame, err := sender.frame()
+	frame, err := sender.stamped().frame()
 	if err != nil {
 		return Hello{}, err
 	}

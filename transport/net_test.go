@@ -36,7 +36,8 @@ func eachNetwork(t *testing.T, test func(t *testing.T, alice, bob Network)) {
 func TestConnBothWays(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, alice, bob Network) {
 		a, b := connect(t, alice, bob)
-		if a.Local() != b.Peer() || b.Local() != a.Peer() {
+		ofA, ofB := b.Peer(), a.Peer()
+		if ofA.clock, ofB.clock = 0, 0; a.Local() != ofA || b.Local() != ofB {
 			t.Errorf("hellos: %+v, %+v; %+v, %+v", a.Local(), b.Peer(), b.Local(), a.Peer())
 		}
 		if a.Local().ID != alice.LocalID() || a.Peer().ID != bob.LocalID() {

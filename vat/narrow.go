@@ -150,13 +150,9 @@ func (g *Grant) ask(ctx context.Context, object ref.Ref, t terms) (narrowed ref.
 // wherever the object is hosted. If the session with the host is lost, Revoke reconnects. After an error, the reference
 // may still work: call Revoke again.
 //
-// Revoke waits up to ten seconds for the host to confirm, and for every node that a tail call has reached. If one doesn't
-// answer, it fails as disconnected, so call it in [Retry]. If the host of a derived reference has crashed or is cut off, Revoke
-// succeeds when its lease has ended, within 20 seconds.
-//
-// No lease stops a call that was passed on to another node, as with [Tail]. If its connection is lost, that node can start it until it
-// notices the loss. So Revoke fails for two minutes, unless that node has restarted or refuses connections.
-// It always takes that long after the loss of a derived reference's host that has ever passed one on.
+// Revoke takes a round trip to the nodes that calls have reached, also by [Tail]. If one has crashed or is cut off, Revoke waits until
+// its permit has run out, for less than 15 seconds. It fails as disconnected if the vat that checks the reference can't be reached or
+// is stopping, so call it in [Retry].
 //
 // A method that is called through the reference, such as a logout, can call Revoke. That cancels its own context, so give Revoke and
 // Retry one from [context.WithoutCancel].

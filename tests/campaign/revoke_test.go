@@ -15,8 +15,7 @@ import (
 	"github.com/vatwork/vatwork/vat/kernel"
 )
 
-// These bound one vat.Retry of Revoke. The second applies if hosts pass calls on: a minute to notice a cut link, and two for the lost calls.
-const revokeWithin, revokeOrphansWithin = 20 * time.Second, 185 * time.Second
+const revokeWithin = 15 * time.Second
 
 // logins has a client use references that have come through narrowed ones, and revokes those during faults. The sequence of a call names its
 // login.
@@ -62,7 +61,7 @@ func checkRevoke(t *testing.T, sim *nodetest.Simulation, pipelines bool) {
 
 		began := time.Now()
 		err = vat.Retry(ctx, func() error { return grant.Revoke(ctx) })
-		if took := time.Since(began); err != nil || took > revokeOrphansWithin || !pipelines && took > revokeWithin {
+		if took := time.Since(began); err != nil || took > revokeWithin {
 			t.Errorf("revocation: login %s: %v after %v", login, err, took)
 		}
 		l.mu.Lock()

@@ -30,11 +30,11 @@ func TestRevokeUnderFaults(t *testing.T) {
 		within time.Duration
 	}{
 		{"healthy", func(*world) {}, time.Second},
-		{"partition", func(w *world) { w.Partition("bob") }, 20 * time.Second},
-		{"one way", func(w *world) { w.PartitionOneWay("bob", "carol") }, 20 * time.Second},
-		{"other way", func(w *world) { w.PartitionOneWay("carol", "bob") }, 20 * time.Second},
-		{"silent reset", func(w *world) { w.Partition("bob"); time.Sleep(time.Second); w.Reset("bob") }, 20 * time.Second},
-		{"crash", func(w *world) { w.Kill(w.Node("carol")) }, 20 * time.Second},
+		{"partition", func(w *world) { w.Partition("bob") }, 15 * time.Second},
+		{"one way", func(w *world) { w.PartitionOneWay("bob", "carol") }, 15 * time.Second},
+		{"other way", func(w *world) { w.PartitionOneWay("carol", "bob") }, 15 * time.Second},
+		{"silent reset", func(w *world) { w.Partition("bob"); time.Sleep(time.Second); w.Reset("bob") }, 15 * time.Second},
+		{"crash", func(w *world) { w.Kill(w.Node("carol")) }, 15 * time.Second},
 		{"restart", func(w *world) { w.Restart("carol") }, time.Second},
 	} {
 		for j, how := range []string{"narrowed", "dave"} {
@@ -173,13 +173,12 @@ func TestRevokeCancelsCallAtPausedHost(t *testing.T) {
 	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
 		x := w.object(ctx, "narrowed")
 		start(func() error { return x.Tell(ctx, 22, api.Sender{}) })
-		canceled := (*w.running.Load()).Done()
+		running := *w.running.Load()
+		running.Done()
 		w.pause("carol", 25*time.Second)
 		time.Sleep(time.Millisecond)
 		revoke(t, <-w.grants)
-		select {
-		case <-canceled:
-		default:
+		if running.Err() == nil { // Done is closed by this, or when the loop goes on.
 			t.Error("the call has gone on")
 		}
 		time.Sleep(10 * time.Second)
@@ -199,8 +198,8 @@ func TestRevokeAfterRestartOfGrantingNode(t *testing.T) {
 		crashed := time.Now()
 		w.Restart("bob")
 		revoke(t, grant)
-		if took := time.Since(crashed); took < 16*time.Second || took > 20*time.Second {
-			t.Errorf("the revocation is confirmed %v after the crash, want after carol's lease", took)
+		if took := time.Since(crashed); took < 14*time.Second || took > 15*time.Second {
+			t.Errorf("the revocation is confirmed %v after the crash, want after carol's permit", took)
 		}
 	})
 }

@@ -3,7 +3,6 @@ package narrow
 import (
 	"context"
 	"errors"
-	"slices"
 	"testing"
 	"time"
 
@@ -129,51 +128,12 @@ func TestRevokeAfterCrashOfHostWithLocalTailCalls(t *testing.T) {
 	})
 }
 
-// TestOnlyFirstTailCallNeedsGrantingNode also sends calls behind the first one.
-func TestOnlyFirstTailCallNeedsGrantingNode(t *testing.T) {
-	longtests.Extra(t)
+func TestTailCallNeedsNoAnswerOfGrantingNode(t *testing.T) {
 	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
 		x, grant := w.derive(ctx, api.NewReceiver(forwarder{next: w.carolAt(ctx, "dave")}))
 		w.pause("bob", 5*time.Second)
 		time.Sleep(time.Millisecond)
-		var calls []<-chan error
-		for i := range uint32(10) {
-			calls = append(calls, start(func() error { _, err := x.Call(ctx, i, api.Sender{}); return err }))
-		}
-		if got := w.record(); len(got) > 0 {
-			t.Errorf("%v have run before bob has heard of tail calls", got)
-		}
-		for _, done := range calls {
-			check(<-done)
-		}
-		w.pause("bob", 5*time.Second)
-		time.Sleep(time.Millisecond)
-		check(call(ctx, x, 10))
-		if got := w.record(); len(got) != 11 || !slices.IsSorted(got) {
-			t.Errorf("got %v", got)
-		}
-		revoke(t, grant)
-	})
-}
-
-// TestFirstTailCallEndsWithItsCaller expects that a call which has timed out no longer blocks the object's other callers.
-func TestFirstTailCallEndsWithItsCaller(t *testing.T) {
-	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
-		x, grant := w.derive(ctx, api.NewReceiver(forwarder{next: w.carolAt(ctx, "dave")}))
-		bystander := must(vatwork.Lookup[api.Receiver](ctx, w.alice, "host"))
-		w.pause("bob", 5*time.Second)
-		time.Sleep(time.Millisecond)
-		if err := call(ctx, x, 1); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("the first tail call: %v", err)
-		}
-		if err := call(ctx, bystander, 2); err != nil {
-			t.Errorf("the bystander: %v", err)
-		}
-		time.Sleep(5 * time.Second)
-		check(call(ctx, x, 3))
-		if got := w.record(); !slices.Equal(got, []uint32{2, 3}) {
-			t.Errorf("got %v, want [2 3]", got)
-		}
+		check(call(ctx, x, 1))
 		revoke(t, grant)
 	})
 }

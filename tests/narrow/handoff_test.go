@@ -36,7 +36,7 @@ func TestDerivedReferenceIsDirect(t *testing.T) {
 }
 
 func TestHostWithoutTheFeatureIsProxied(t *testing.T) {
-	for features, want := range map[transport.Features]string{transport.AllFeatures: "carol", transport.AllFeatures &^ (1 << vatnet.Feature_branches): "bob"} {
+	for features, want := range map[transport.Features]string{transport.AllFeatures: "carol", transport.AllFeatures &^ (1 << vatnet.Feature_permits): "bob"} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, memory := t.Context(), transport.NewMemory()
 			startVat := func(name string, features transport.Features) *vat.Vat {
@@ -204,7 +204,7 @@ func TestRevokeAtHost(t *testing.T) {
 func TestReleaseFreesBranch(t *testing.T) {
 	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
 		state := func() string {
-			time.Sleep(time.Second)
+			time.Sleep(5 * time.Second)
 			return fmt.Sprint(w.guards("bob"), w.guards("carol"), w.guards("dave")-1) // besides that of "limited"
 		}
 		for _, how := range []string{"narrowed", "dave"} {

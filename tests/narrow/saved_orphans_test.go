@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"capnproto.org/go/capnp/v3/exc"
-
 	"github.com/vatwork/vatwork/saved"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 )
@@ -34,12 +32,12 @@ func TestOrphanDelaysOnlyItsSavedReference(t *testing.T) {
 				w.orphan(ctx, x, "bob", time.Hour)
 
 				for i, uri := range []string{used, a, a} {
-					if err := store.Revoke(ctx, uri); !exc.IsType(err, exc.Disconnected) {
-						t.Errorf("revocation %d: %v, want disconnected", i, err)
+					if err := revokeBriefly(ctx, store, uri); err == nil {
+						t.Errorf("revocation %d: %v, want a timeout", i, err)
 					}
 				}
 				erase := func(key string) error {
-					ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+					ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 					defer cancel()
 					return saved.Erase(ctx, bob, "recorder", key)
 				}
@@ -49,7 +47,7 @@ func TestOrphanDelaysOnlyItsSavedReference(t *testing.T) {
 				if erase("a") == nil {
 					t.Error("Erase(a) has not waited for the lost call")
 				}
-				if err := store.Revoke(ctx, b); err != nil {
+				if err := revokeBriefly(ctx, store, b); err != nil {
 					t.Errorf("repeated Revoke(b): %v", err)
 				}
 			})
@@ -76,12 +74,18 @@ func TestOrphanBehindChainDelaysOnlyItsChain(t *testing.T) {
 		w.orphan(ctx, must(saved.Restore[api.Receiver](ctx, bob, uri)), "bob", time.Hour)
 
 		for _, i := range []int{3, 2, 1, 1, 0} {
-			if err := store.Revoke(ctx, chain[i]); !exc.IsType(err, exc.Disconnected) {
-				t.Errorf("Revoke(chain[%d]): %v, want disconnected", i, err)
+			if err := revokeBriefly(ctx, store, chain[i]); err == nil {
+				t.Errorf("Revoke(chain[%d]): %v, want a timeout", i, err)
 			}
 		}
-		if err := store.Revoke(ctx, unrelated); err != nil {
+		if err := revokeBriefly(ctx, store, unrelated); err != nil {
 			t.Errorf("Revoke(unrelated): %v", err)
 		}
 	})
+}
+
+func revokeBriefly(ctx context.Context, store *saved.Store, uri string) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return store.Revoke(ctx, uri)
 }

@@ -28,26 +28,6 @@ func TestStopEndsRevocationOfLink(t *testing.T) {
 	})
 }
 
-func TestStopLetsRevocationConfirmCrash(t *testing.T) {
-	longtests.Extra(t)
-	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
-		bob := w.Node("bob")
-		check(vatwork.Publish(ctx, w.Node("dave"), "host", api.NewReceiver(forwarder{next: w.carolAt(ctx, "dave")})))
-		x, grant, err := vat.Narrow(ctx, bob.Vat(), must(vatwork.Lookup[api.Receiver](ctx, bob, "host")))
-		check(err)
-		start(func() error { return w.carolAt(ctx, "carol").Tell(ctx, 3, api.Sender{}) })
-		lost := start(func() error { _, err := x.Call(ctx, 1, api.Sender{}); return err })
-		w.Kill(w.Node("carol"))
-		<-lost
-		revoked := start(func() error { return grant.Revoke(ctx) })
-		check(w.Node("dave").Close())
-		if err := <-revoked; err != nil {
-			t.Error(err)
-		}
-		time.Sleep(3 * time.Second)
-	})
-}
-
 func (w *world) stopQuickly(t *testing.T, node string) {
 	t.Helper()
 	began := time.Now()

@@ -37,6 +37,7 @@ const (
 	LastScan       = UnfinishedRemovals // the time of the last scan for removals that earlier releases left unfinished
 	EventSweeper   = "zf"               // the time since which the events' expiry.Sweeper waits for the clock to settle
 	ReceiptSweeper = "zx"               // the same for receipts
+	Permits        = "zl"               // also among saved references: calls through links may be running at other nodes
 	Probe          = "zprobe"           // a test write, which is deleted at once.
 )
 

@@ -17,7 +17,7 @@ var (
 		"Objects": "o", "OwnEntries": "e", "WakeTimes": "t", "WakeQueue": "w", "ReminderLists": "n", "ReminderQueue": "m",
 		"Receipts": "i", "ReceiptQueue": "x", "UnfinishedRemovals": "u", "FeedBounds": "b", "Events": "f", "Outbox": "q",
 		"Inbox": "d", "Indexes": "j", "Homes": "h", "Incomplete": "!",
-		"LastScan": "u", "EventSweeper": "zf", "ReceiptSweeper": "zx", "Probe": "zprobe",
+		"LastScan": "u", "EventSweeper": "zf", "ReceiptSweeper": "zx", "Probe": "zprobe", "Permits": "zl",
 	}
 	inReferences = map[string]string{
 		"Objects": "o", "References": "r", "RemovedObjects": "g",

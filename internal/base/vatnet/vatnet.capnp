@@ -48,6 +48,9 @@ struct Hello {
   introduced @8 :Bool;
   # The sender dials to pick up a capability. A listener that admits such vats waits a moment for the Provide, which may
   # arrive later than this Hello. Only the Provide counts: this field proves nothing.
+
+  clock @9 :UInt64;
+  # With the feature permits: the sender's clock now, in nanoseconds from any origin. It never goes back or stands still.
 }
 
 enum Feature {
@@ -111,13 +114,16 @@ enum Feature {
   # Beyond its limit of open answers, the vat takes 4,096 more calls of NoOp and of the runtime's other interfaces.
 
   branches @21;
-  # The vat answers the methods of Narrowing for branches.
+  # Obsolete: 40003adb had branches with leases. See permits.
 
   chains @22;
   # The ThirdPartyAnswer of a pipelined call can replace the handoff of its target: see ToAwait.namesTarget.
 
   largeMessages @23;
   # A message in Batch.deliver may have 12,288 bytes, in frames of up to 256 KiB, and one in Batch.bundle may have 4 capabilities.
+
+  permits @24;
+  # The vat keeps to CallContext.permit, and answers the methods of Narrowing for permits and branches.
 }
 
 const abortIdle :Text = "idle";
@@ -153,6 +159,10 @@ struct CallContext {
   # The stream has earlier items. A reference to a name refuses the call after them if they have gone to another object.
   behind @11 :UInt32;
   # Of a one-way message: the stream whose waiting calls it must not overtake. 0: none.
+  permit @12 :UInt64;
+  # The sender's number for the permit that the call needs in order to run: see Narrowing. 0: none.
+  permitEnd @13 :UInt64;
+  # The permit lasts at least until the receiver's clock has this value: see Hello.clock.
 }
 
 struct Mailbox {
@@ -322,40 +332,38 @@ interface Narrowing {
 
   revoke @1 (host :Text, id :Text) -> ();
   # Fails all calls on the result of narrow, running ones included. Any capability of the vat takes this call, such as its bootstrap
-  # capability in a new session. It fails if the vat is not host. An unknown id is confirmed once the leases of an earlier run have ended.
+  # capability in a new session. It fails if the vat is not host. An unknown id is confirmed once the permits of an earlier run have ended.
 
-  # The other methods need the feature branches, and the target promisedAnswer 2^30 - 1. A branch checks the capabilities that come through
-  # a narrowed one in the vat that hosts them (the host), for the vat that has answered narrow (the parent). key is the parent's number for a
-  # branch. A host revokes its branches before it sends an Abort, and when the session ends.
+  # The other methods need the feature permits, and the target promisedAnswer 2^30 - 1.
+  #
+  # A call with a permit runs only until the permit's end, or until it is withdrawn or its session ends. A vat that passes the call on, or
+  # makes a tail call for it, lends a permit that ends no later. No permit has more than 14 seconds left. The lender computes the end from
+  # a clock value that it has received, plus 99.9 % of the time since.
+  #
+  # A branch checks the capabilities that come through a narrowed one in the vat that hosts them (the host), for the vat that has
+  # answered narrow (the parent). Its calls need the branch's permit. While that has lapsed, new ones wait.
 
-  gate @2 (object :Capability, terms :Terms, key :UInt64, serial :UInt64) -> (narrowed :Capability);
-  # To the host, which creates the branch if it is new. Returns object as the branch checks it. serial counts these calls for the key.
+  gate @2 (object :Capability, terms :Terms, permit :UInt64, end :UInt64) -> (narrowed :Capability);
+  # To the host, which creates a branch if the permit has none. Returns object as the branch checks it.
 
-  adopt @3 (object :Capability, key :UInt64) -> (narrowed :Capability);
+  adopt @3 (object :Capability, permit :UInt64) -> (narrowed :Capability);
   # To the parent, for a capability that has come through a branch, and whose calls may leave the host. Returns it as the parent checks it.
 
-  revokeBranch @4 (key :UInt64, hasExpired :Bool) -> ();
-  # To the host. Like revoke.
+  withdraw @4 (permit :UInt64, type :UInt16, reason :Text, code :Text) -> ();
+  # To a borrower. Ends a permit with an exception. Returns once the permits that were lent on have been returned or have run out.
 
-  renew @5 (unused :List(Unused), forwards :Bool) -> (revoked :List(UInt64));
-  # To the parent, every two seconds. The host revokes the listed branches, and then has a lease until 16 seconds after it sent this call.
-  # Without a lease, it cancels the calls on the parent's branches, and holds new ones. So a parent that hasn't answered this for 17 seconds
-  # needs no answer to revokeBranch.
-  #
-  # That doesn't hold while the latest call has set forwards, because the lease can't stop a call in a third vat. The host sends no call that
-  # has crossed a branch to another vat until such a call has returned. It clears forwards only when none of those can begin any more.
+  renew @5 (permits :List(UInt64)) -> (clock :UInt64, isUnused :List(Bool));
+  # To a borrower, every 1.5 seconds. permits has up to 1,024 numbers, each followed by its new end. The borrower forgets those that no
+  # call, branch or loan uses.
 
   finish @6 () -> ();
   # To the host, from a parent that is stopping. Returns once the calls on its branches have. From then on, calls need a drain token.
 
-  revokeParent @7 (key :UInt64) -> ();
+  revokeParent @7 (permit :UInt64) -> ();
   # To the parent, from a host whose operator has revoked a branch. Begins to revoke the narrowed capability, with all its branches.
 
-  struct Unused {
-    # A branch that the host has deleted. The parent keeps it if it has called gate again.
-    key @0 :UInt64;
-    serial @1 :UInt64;
-  }
+  closing @8 (kept :List(UInt64)) -> ();
+  # To a lender, before an Abort. The caller has ended all permits, and takes no more. kept lists those that other vats may still have.
 
   struct Terms {
     methods @0 :List(Method);

@@ -155,12 +155,12 @@ type Hello capnp.Struct
 const Hello_TypeID = 0xe658ad71ccda1c0e
 
 func NewHello(s *capnp.Segment) (Hello, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 24, PointerCount: 4})
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 32, PointerCount: 4})
 	return Hello(st), err
 }
 
 func NewRootHello(s *capnp.Segment) (Hello, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 24, PointerCount: 4})
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 32, PointerCount: 4})
 	return Hello(st), err
 }
 
@@ -314,12 +314,20 @@ func (s Hello) SetIntroduced(v bool) {
 	capnp.Struct(s).SetBit(17, v)
 }
 
+func (s Hello) Clock() uint64 {
+	return capnp.Struct(s).Uint64(24)
+}
+
+func (s Hello) SetClock(v uint64) {
+	capnp.Struct(s).SetUint64(24, v)
+}
+
 // Hello_List is a list of Hello.
 type Hello_List = capnp.StructList[Hello]
 
 // NewHello creates a new list of Hello.
 func NewHello_List(s *capnp.Segment, sz int32) (Hello_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 24, PointerCount: 4}, sz)
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 32, PointerCount: 4}, sz)
 	return capnp.StructList[Hello](l), err
 }
 
@@ -365,6 +373,7 @@ const (
 	Feature_branches          Feature = 21
 	Feature_chains            Feature = 22
 	Feature_largeMessages     Feature = 23
+	Feature_permits           Feature = 24
 )
 
 // String returns the enum's constant name.
@@ -418,6 +427,8 @@ func (c Feature) String() string {
 		return "chains"
 	case Feature_largeMessages:
 		return "largeMessages"
+	case Feature_permits:
+		return "permits"
 
 	default:
 		return ""
@@ -476,6 +487,8 @@ func FeatureFromString(c string) Feature {
 		return Feature_chains
 	case "largeMessages":
 		return Feature_largeMessages
+	case "permits":
+		return Feature_permits
 
 	default:
 		return 0
@@ -494,12 +507,12 @@ type CallContext capnp.Struct
 const CallContext_TypeID = 0xf6ac76b7a99e879b
 
 func NewCallContext(s *capnp.Segment) (CallContext, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 40, PointerCount: 2})
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 56, PointerCount: 2})
 	return CallContext(st), err
 }
 
 func NewRootCallContext(s *capnp.Segment) (CallContext, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 40, PointerCount: 2})
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 56, PointerCount: 2})
 	return CallContext(st), err
 }
 
@@ -662,12 +675,28 @@ func (s CallContext) SetBehind(v uint32) {
 	capnp.Struct(s).SetUint32(32, v)
 }
 
+func (s CallContext) Permit() uint64 {
+	return capnp.Struct(s).Uint64(40)
+}
+
+func (s CallContext) SetPermit(v uint64) {
+	capnp.Struct(s).SetUint64(40, v)
+}
+
+func (s CallContext) PermitEnd() uint64 {
+	return capnp.Struct(s).Uint64(48)
+}
+
+func (s CallContext) SetPermitEnd(v uint64) {
+	capnp.Struct(s).SetUint64(48, v)
+}
+
 // CallContext_List is a list of CallContext.
 type CallContext_List = capnp.StructList[CallContext]
 
 // NewCallContext creates a new list of CallContext.
 func NewCallContext_List(s *capnp.Segment, sz int32) (CallContext_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 40, PointerCount: 2}, sz)
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 56, PointerCount: 2}, sz)
 	return capnp.StructList[CallContext](l), err
 }
 
@@ -3088,23 +3117,23 @@ func (c Narrowing) Adopt(ctx context.Context, params func(Narrowing_adopt_Params
 
 }
 
-func (c Narrowing) RevokeBranch(ctx context.Context, params func(Narrowing_revokeBranch_Params) error) (Narrowing_revokeBranch_Results_Future, capnp.ReleaseFunc) {
+func (c Narrowing) Withdraw(ctx context.Context, params func(Narrowing_withdraw_Params) error) (Narrowing_withdraw_Results_Future, capnp.ReleaseFunc) {
 
 	s := capnp.Send{
 		Method: capnp.Method{
 			InterfaceID:   0x8b5bfb0a3ef95669,
 			MethodID:      4,
 			InterfaceName: "vatnet.capnp:Narrowing",
-			MethodName:    "revokeBranch",
+			MethodName:    "withdraw",
 		},
 	}
 	if params != nil {
-		s.ArgsSize = capnp.ObjectSize{DataSize: 16, PointerCount: 0}
-		s.PlaceArgs = func(s capnp.Struct) error { return params(Narrowing_revokeBranch_Params(s)) }
+		s.ArgsSize = capnp.ObjectSize{DataSize: 16, PointerCount: 2}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Narrowing_withdraw_Params(s)) }
 	}
 
 	ans, release := capnp.Client(c).SendCall(ctx, s)
-	return Narrowing_revokeBranch_Results_Future{Future: ans.Future()}, release
+	return Narrowing_withdraw_Results_Future{Future: ans.Future()}, release
 
 }
 
@@ -3119,7 +3148,7 @@ func (c Narrowing) Renew(ctx context.Context, params func(Narrowing_renew_Params
 		},
 	}
 	if params != nil {
-		s.ArgsSize = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 1}
 		s.PlaceArgs = func(s capnp.Struct) error { return params(Narrowing_renew_Params(s)) }
 	}
 
@@ -3165,6 +3194,26 @@ func (c Narrowing) RevokeParent(ctx context.Context, params func(Narrowing_revok
 
 	ans, release := capnp.Client(c).SendCall(ctx, s)
 	return Narrowing_revokeParent_Results_Future{Future: ans.Future()}, release
+
+}
+
+func (c Narrowing) Closing(ctx context.Context, params func(Narrowing_closing_Params) error) (Narrowing_closing_Results_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x8b5bfb0a3ef95669,
+			MethodID:      8,
+			InterfaceName: "vatnet.capnp:Narrowing",
+			MethodName:    "closing",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 1}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Narrowing_closing_Params(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Narrowing_closing_Results_Future{Future: ans.Future()}, release
 
 }
 
@@ -3249,13 +3298,15 @@ type Narrowing_Server interface {
 
 	Adopt(context.Context, Narrowing_adopt) error
 
-	RevokeBranch(context.Context, Narrowing_revokeBranch) error
+	Withdraw(context.Context, Narrowing_withdraw) error
 
 	Renew(context.Context, Narrowing_renew) error
 
 	Finish(context.Context, Narrowing_finish) error
 
 	RevokeParent(context.Context, Narrowing_revokeParent) error
+
+	Closing(context.Context, Narrowing_closing) error
 }
 
 // Narrowing_NewServer creates a new Server from an implementation of Narrowing_Server.
@@ -3274,7 +3325,7 @@ func Narrowing_ServerToClient(s Narrowing_Server) Narrowing {
 // This can be used to create a more complicated Server.
 func Narrowing_Methods(methods []server.Method, s Narrowing_Server) []server.Method {
 	if cap(methods) == 0 {
-		methods = make([]server.Method, 0, 8)
+		methods = make([]server.Method, 0, 9)
 	}
 
 	methods = append(methods, server.Method{
@@ -3330,10 +3381,10 @@ func Narrowing_Methods(methods []server.Method, s Narrowing_Server) []server.Met
 			InterfaceID:   0x8b5bfb0a3ef95669,
 			MethodID:      4,
 			InterfaceName: "vatnet.capnp:Narrowing",
-			MethodName:    "revokeBranch",
+			MethodName:    "withdraw",
 		},
 		Impl: func(ctx context.Context, call *server.Call) error {
-			return s.RevokeBranch(ctx, Narrowing_revokeBranch{call})
+			return s.Withdraw(ctx, Narrowing_withdraw{call})
 		},
 	})
 
@@ -3370,6 +3421,18 @@ func Narrowing_Methods(methods []server.Method, s Narrowing_Server) []server.Met
 		},
 		Impl: func(ctx context.Context, call *server.Call) error {
 			return s.RevokeParent(ctx, Narrowing_revokeParent{call})
+		},
+	})
+
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x8b5bfb0a3ef95669,
+			MethodID:      8,
+			InterfaceName: "vatnet.capnp:Narrowing",
+			MethodName:    "closing",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Closing(ctx, Narrowing_closing{call})
 		},
 	})
 
@@ -3444,21 +3507,21 @@ func (c Narrowing_adopt) AllocResults() (Narrowing_adopt_Results, error) {
 	return Narrowing_adopt_Results(r), err
 }
 
-// Narrowing_revokeBranch holds the state for a server call to Narrowing.revokeBranch.
+// Narrowing_withdraw holds the state for a server call to Narrowing.withdraw.
 // See server.Call for documentation.
-type Narrowing_revokeBranch struct {
+type Narrowing_withdraw struct {
 	*server.Call
 }
 
 // Args returns the call's arguments.
-func (c Narrowing_revokeBranch) Args() Narrowing_revokeBranch_Params {
-	return Narrowing_revokeBranch_Params(c.Call.Args())
+func (c Narrowing_withdraw) Args() Narrowing_withdraw_Params {
+	return Narrowing_withdraw_Params(c.Call.Args())
 }
 
 // AllocResults allocates the results struct.
-func (c Narrowing_revokeBranch) AllocResults() (Narrowing_revokeBranch_Results, error) {
+func (c Narrowing_withdraw) AllocResults() (Narrowing_withdraw_Results, error) {
 	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 0})
-	return Narrowing_revokeBranch_Results(r), err
+	return Narrowing_withdraw_Results(r), err
 }
 
 // Narrowing_renew holds the state for a server call to Narrowing.renew.
@@ -3474,7 +3537,7 @@ func (c Narrowing_renew) Args() Narrowing_renew_Params {
 
 // AllocResults allocates the results struct.
 func (c Narrowing_renew) AllocResults() (Narrowing_renew_Results, error) {
-	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Narrowing_renew_Results(r), err
 }
 
@@ -3512,6 +3575,23 @@ func (c Narrowing_revokeParent) AllocResults() (Narrowing_revokeParent_Results, 
 	return Narrowing_revokeParent_Results(r), err
 }
 
+// Narrowing_closing holds the state for a server call to Narrowing.closing.
+// See server.Call for documentation.
+type Narrowing_closing struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Narrowing_closing) Args() Narrowing_closing_Params {
+	return Narrowing_closing_Params(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Narrowing_closing) AllocResults() (Narrowing_closing_Results, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 0})
+	return Narrowing_closing_Results(r), err
+}
+
 // Narrowing_List is a list of Narrowing.
 type Narrowing_List = capnp.CapList[Narrowing]
 
@@ -3519,86 +3599,6 @@ type Narrowing_List = capnp.CapList[Narrowing]
 func NewNarrowing_List(s *capnp.Segment, sz int32) (Narrowing_List, error) {
 	l, err := capnp.NewPointerList(s, sz)
 	return capnp.CapList[Narrowing](l), err
-}
-
-type Narrowing_Unused capnp.Struct
-
-// Narrowing_Unused_TypeID is the unique identifier for the type Narrowing_Unused.
-const Narrowing_Unused_TypeID = 0xc0078fadcd762186
-
-func NewNarrowing_Unused(s *capnp.Segment) (Narrowing_Unused, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 0})
-	return Narrowing_Unused(st), err
-}
-
-func NewRootNarrowing_Unused(s *capnp.Segment) (Narrowing_Unused, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 0})
-	return Narrowing_Unused(st), err
-}
-
-func ReadRootNarrowing_Unused(msg *capnp.Message) (Narrowing_Unused, error) {
-	root, err := msg.Root()
-	return Narrowing_Unused(root.Struct()), err
-}
-
-func (s Narrowing_Unused) String() string {
-	str, _ := text.Marshal(0xc0078fadcd762186, capnp.Struct(s))
-	return str
-}
-
-func (s Narrowing_Unused) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
-	return capnp.Struct(s).EncodeAsPtr(seg)
-}
-
-func (Narrowing_Unused) DecodeFromPtr(p capnp.Ptr) Narrowing_Unused {
-	return Narrowing_Unused(capnp.Struct{}.DecodeFromPtr(p))
-}
-
-func (s Narrowing_Unused) ToPtr() capnp.Ptr {
-	return capnp.Struct(s).ToPtr()
-}
-func (s Narrowing_Unused) IsValid() bool {
-	return capnp.Struct(s).IsValid()
-}
-
-func (s Narrowing_Unused) Message() *capnp.Message {
-	return capnp.Struct(s).Message()
-}
-
-func (s Narrowing_Unused) Segment() *capnp.Segment {
-	return capnp.Struct(s).Segment()
-}
-func (s Narrowing_Unused) Key() uint64 {
-	return capnp.Struct(s).Uint64(0)
-}
-
-func (s Narrowing_Unused) SetKey(v uint64) {
-	capnp.Struct(s).SetUint64(0, v)
-}
-
-func (s Narrowing_Unused) Serial() uint64 {
-	return capnp.Struct(s).Uint64(8)
-}
-
-func (s Narrowing_Unused) SetSerial(v uint64) {
-	capnp.Struct(s).SetUint64(8, v)
-}
-
-// Narrowing_Unused_List is a list of Narrowing_Unused.
-type Narrowing_Unused_List = capnp.StructList[Narrowing_Unused]
-
-// NewNarrowing_Unused creates a new list of Narrowing_Unused.
-func NewNarrowing_Unused_List(s *capnp.Segment, sz int32) (Narrowing_Unused_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 16, PointerCount: 0}, sz)
-	return capnp.StructList[Narrowing_Unused](l), err
-}
-
-// Narrowing_Unused_Future is a wrapper for a Narrowing_Unused promised by a client call.
-type Narrowing_Unused_Future struct{ *capnp.Future }
-
-func (f Narrowing_Unused_Future) Struct() (Narrowing_Unused, error) {
-	p, err := f.Future.Ptr()
-	return Narrowing_Unused(p.Struct()), err
 }
 
 type Narrowing_Terms capnp.Struct
@@ -4294,19 +4294,19 @@ func (s Narrowing_gate_Params) NewTerms() (Narrowing_Terms, error) {
 	return ss, err
 }
 
-func (s Narrowing_gate_Params) Key() uint64 {
+func (s Narrowing_gate_Params) Permit() uint64 {
 	return capnp.Struct(s).Uint64(0)
 }
 
-func (s Narrowing_gate_Params) SetKey(v uint64) {
+func (s Narrowing_gate_Params) SetPermit(v uint64) {
 	capnp.Struct(s).SetUint64(0, v)
 }
 
-func (s Narrowing_gate_Params) Serial() uint64 {
+func (s Narrowing_gate_Params) End() uint64 {
 	return capnp.Struct(s).Uint64(8)
 }
 
-func (s Narrowing_gate_Params) SetSerial(v uint64) {
+func (s Narrowing_gate_Params) SetEnd(v uint64) {
 	capnp.Struct(s).SetUint64(8, v)
 }
 
@@ -4482,11 +4482,11 @@ func (s Narrowing_adopt_Params) SetObject(c capnp.Client) error {
 	in := capnp.NewInterface(seg, seg.Message().CapTable().Add(c))
 	return capnp.Struct(s).SetPtr(0, in.ToPtr())
 }
-func (s Narrowing_adopt_Params) Key() uint64 {
+func (s Narrowing_adopt_Params) Permit() uint64 {
 	return capnp.Struct(s).Uint64(0)
 }
 
-func (s Narrowing_adopt_Params) SetKey(v uint64) {
+func (s Narrowing_adopt_Params) SetPermit(v uint64) {
 	capnp.Struct(s).SetUint64(0, v)
 }
 
@@ -4595,149 +4595,185 @@ func (p Narrowing_adopt_Results_Future) Narrowed() capnp.Client {
 	return p.Future.Field(0, nil).Client()
 }
 
-type Narrowing_revokeBranch_Params capnp.Struct
+type Narrowing_withdraw_Params capnp.Struct
 
-// Narrowing_revokeBranch_Params_TypeID is the unique identifier for the type Narrowing_revokeBranch_Params.
-const Narrowing_revokeBranch_Params_TypeID = 0xe99eec504e8953cd
+// Narrowing_withdraw_Params_TypeID is the unique identifier for the type Narrowing_withdraw_Params.
+const Narrowing_withdraw_Params_TypeID = 0xe99eec504e8953cd
 
-func NewNarrowing_revokeBranch_Params(s *capnp.Segment) (Narrowing_revokeBranch_Params, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 0})
-	return Narrowing_revokeBranch_Params(st), err
+func NewNarrowing_withdraw_Params(s *capnp.Segment) (Narrowing_withdraw_Params, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 2})
+	return Narrowing_withdraw_Params(st), err
 }
 
-func NewRootNarrowing_revokeBranch_Params(s *capnp.Segment) (Narrowing_revokeBranch_Params, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 0})
-	return Narrowing_revokeBranch_Params(st), err
+func NewRootNarrowing_withdraw_Params(s *capnp.Segment) (Narrowing_withdraw_Params, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 2})
+	return Narrowing_withdraw_Params(st), err
 }
 
-func ReadRootNarrowing_revokeBranch_Params(msg *capnp.Message) (Narrowing_revokeBranch_Params, error) {
+func ReadRootNarrowing_withdraw_Params(msg *capnp.Message) (Narrowing_withdraw_Params, error) {
 	root, err := msg.Root()
-	return Narrowing_revokeBranch_Params(root.Struct()), err
+	return Narrowing_withdraw_Params(root.Struct()), err
 }
 
-func (s Narrowing_revokeBranch_Params) String() string {
+func (s Narrowing_withdraw_Params) String() string {
 	str, _ := text.Marshal(0xe99eec504e8953cd, capnp.Struct(s))
 	return str
 }
 
-func (s Narrowing_revokeBranch_Params) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+func (s Narrowing_withdraw_Params) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
 	return capnp.Struct(s).EncodeAsPtr(seg)
 }
 
-func (Narrowing_revokeBranch_Params) DecodeFromPtr(p capnp.Ptr) Narrowing_revokeBranch_Params {
-	return Narrowing_revokeBranch_Params(capnp.Struct{}.DecodeFromPtr(p))
+func (Narrowing_withdraw_Params) DecodeFromPtr(p capnp.Ptr) Narrowing_withdraw_Params {
+	return Narrowing_withdraw_Params(capnp.Struct{}.DecodeFromPtr(p))
 }
 
-func (s Narrowing_revokeBranch_Params) ToPtr() capnp.Ptr {
+func (s Narrowing_withdraw_Params) ToPtr() capnp.Ptr {
 	return capnp.Struct(s).ToPtr()
 }
-func (s Narrowing_revokeBranch_Params) IsValid() bool {
+func (s Narrowing_withdraw_Params) IsValid() bool {
 	return capnp.Struct(s).IsValid()
 }
 
-func (s Narrowing_revokeBranch_Params) Message() *capnp.Message {
+func (s Narrowing_withdraw_Params) Message() *capnp.Message {
 	return capnp.Struct(s).Message()
 }
 
-func (s Narrowing_revokeBranch_Params) Segment() *capnp.Segment {
+func (s Narrowing_withdraw_Params) Segment() *capnp.Segment {
 	return capnp.Struct(s).Segment()
 }
-func (s Narrowing_revokeBranch_Params) Key() uint64 {
+func (s Narrowing_withdraw_Params) Permit() uint64 {
 	return capnp.Struct(s).Uint64(0)
 }
 
-func (s Narrowing_revokeBranch_Params) SetKey(v uint64) {
+func (s Narrowing_withdraw_Params) SetPermit(v uint64) {
 	capnp.Struct(s).SetUint64(0, v)
 }
 
-func (s Narrowing_revokeBranch_Params) HasExpired() bool {
-	return capnp.Struct(s).Bit(64)
+func (s Narrowing_withdraw_Params) Type() uint16 {
+	return capnp.Struct(s).Uint16(8)
 }
 
-func (s Narrowing_revokeBranch_Params) SetHasExpired(v bool) {
-	capnp.Struct(s).SetBit(64, v)
+func (s Narrowing_withdraw_Params) SetType(v uint16) {
+	capnp.Struct(s).SetUint16(8, v)
 }
 
-// Narrowing_revokeBranch_Params_List is a list of Narrowing_revokeBranch_Params.
-type Narrowing_revokeBranch_Params_List = capnp.StructList[Narrowing_revokeBranch_Params]
-
-// NewNarrowing_revokeBranch_Params creates a new list of Narrowing_revokeBranch_Params.
-func NewNarrowing_revokeBranch_Params_List(s *capnp.Segment, sz int32) (Narrowing_revokeBranch_Params_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 16, PointerCount: 0}, sz)
-	return capnp.StructList[Narrowing_revokeBranch_Params](l), err
+func (s Narrowing_withdraw_Params) Reason() (string, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return p.Text(), err
 }
 
-// Narrowing_revokeBranch_Params_Future is a wrapper for a Narrowing_revokeBranch_Params promised by a client call.
-type Narrowing_revokeBranch_Params_Future struct{ *capnp.Future }
+func (s Narrowing_withdraw_Params) HasReason() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
 
-func (f Narrowing_revokeBranch_Params_Future) Struct() (Narrowing_revokeBranch_Params, error) {
+func (s Narrowing_withdraw_Params) ReasonBytes() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return p.TextBytes(), err
+}
+
+func (s Narrowing_withdraw_Params) SetReason(v string) error {
+	return capnp.Struct(s).SetText(0, v)
+}
+
+func (s Narrowing_withdraw_Params) Code() (string, error) {
+	p, err := capnp.Struct(s).Ptr(1)
+	return p.Text(), err
+}
+
+func (s Narrowing_withdraw_Params) HasCode() bool {
+	return capnp.Struct(s).HasPtr(1)
+}
+
+func (s Narrowing_withdraw_Params) CodeBytes() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(1)
+	return p.TextBytes(), err
+}
+
+func (s Narrowing_withdraw_Params) SetCode(v string) error {
+	return capnp.Struct(s).SetText(1, v)
+}
+
+// Narrowing_withdraw_Params_List is a list of Narrowing_withdraw_Params.
+type Narrowing_withdraw_Params_List = capnp.StructList[Narrowing_withdraw_Params]
+
+// NewNarrowing_withdraw_Params creates a new list of Narrowing_withdraw_Params.
+func NewNarrowing_withdraw_Params_List(s *capnp.Segment, sz int32) (Narrowing_withdraw_Params_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 16, PointerCount: 2}, sz)
+	return capnp.StructList[Narrowing_withdraw_Params](l), err
+}
+
+// Narrowing_withdraw_Params_Future is a wrapper for a Narrowing_withdraw_Params promised by a client call.
+type Narrowing_withdraw_Params_Future struct{ *capnp.Future }
+
+func (f Narrowing_withdraw_Params_Future) Struct() (Narrowing_withdraw_Params, error) {
 	p, err := f.Future.Ptr()
-	return Narrowing_revokeBranch_Params(p.Struct()), err
+	return Narrowing_withdraw_Params(p.Struct()), err
 }
 
-type Narrowing_revokeBranch_Results capnp.Struct
+type Narrowing_withdraw_Results capnp.Struct
 
-// Narrowing_revokeBranch_Results_TypeID is the unique identifier for the type Narrowing_revokeBranch_Results.
-const Narrowing_revokeBranch_Results_TypeID = 0x96c735d379437a00
+// Narrowing_withdraw_Results_TypeID is the unique identifier for the type Narrowing_withdraw_Results.
+const Narrowing_withdraw_Results_TypeID = 0x96c735d379437a00
 
-func NewNarrowing_revokeBranch_Results(s *capnp.Segment) (Narrowing_revokeBranch_Results, error) {
+func NewNarrowing_withdraw_Results(s *capnp.Segment) (Narrowing_withdraw_Results, error) {
 	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
-	return Narrowing_revokeBranch_Results(st), err
+	return Narrowing_withdraw_Results(st), err
 }
 
-func NewRootNarrowing_revokeBranch_Results(s *capnp.Segment) (Narrowing_revokeBranch_Results, error) {
+func NewRootNarrowing_withdraw_Results(s *capnp.Segment) (Narrowing_withdraw_Results, error) {
 	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
-	return Narrowing_revokeBranch_Results(st), err
+	return Narrowing_withdraw_Results(st), err
 }
 
-func ReadRootNarrowing_revokeBranch_Results(msg *capnp.Message) (Narrowing_revokeBranch_Results, error) {
+func ReadRootNarrowing_withdraw_Results(msg *capnp.Message) (Narrowing_withdraw_Results, error) {
 	root, err := msg.Root()
-	return Narrowing_revokeBranch_Results(root.Struct()), err
+	return Narrowing_withdraw_Results(root.Struct()), err
 }
 
-func (s Narrowing_revokeBranch_Results) String() string {
+func (s Narrowing_withdraw_Results) String() string {
 	str, _ := text.Marshal(0x96c735d379437a00, capnp.Struct(s))
 	return str
 }
 
-func (s Narrowing_revokeBranch_Results) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+func (s Narrowing_withdraw_Results) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
 	return capnp.Struct(s).EncodeAsPtr(seg)
 }
 
-func (Narrowing_revokeBranch_Results) DecodeFromPtr(p capnp.Ptr) Narrowing_revokeBranch_Results {
-	return Narrowing_revokeBranch_Results(capnp.Struct{}.DecodeFromPtr(p))
+func (Narrowing_withdraw_Results) DecodeFromPtr(p capnp.Ptr) Narrowing_withdraw_Results {
+	return Narrowing_withdraw_Results(capnp.Struct{}.DecodeFromPtr(p))
 }
 
-func (s Narrowing_revokeBranch_Results) ToPtr() capnp.Ptr {
+func (s Narrowing_withdraw_Results) ToPtr() capnp.Ptr {
 	return capnp.Struct(s).ToPtr()
 }
-func (s Narrowing_revokeBranch_Results) IsValid() bool {
+func (s Narrowing_withdraw_Results) IsValid() bool {
 	return capnp.Struct(s).IsValid()
 }
 
-func (s Narrowing_revokeBranch_Results) Message() *capnp.Message {
+func (s Narrowing_withdraw_Results) Message() *capnp.Message {
 	return capnp.Struct(s).Message()
 }
 
-func (s Narrowing_revokeBranch_Results) Segment() *capnp.Segment {
+func (s Narrowing_withdraw_Results) Segment() *capnp.Segment {
 	return capnp.Struct(s).Segment()
 }
 
-// Narrowing_revokeBranch_Results_List is a list of Narrowing_revokeBranch_Results.
-type Narrowing_revokeBranch_Results_List = capnp.StructList[Narrowing_revokeBranch_Results]
+// Narrowing_withdraw_Results_List is a list of Narrowing_withdraw_Results.
+type Narrowing_withdraw_Results_List = capnp.StructList[Narrowing_withdraw_Results]
 
-// NewNarrowing_revokeBranch_Results creates a new list of Narrowing_revokeBranch_Results.
-func NewNarrowing_revokeBranch_Results_List(s *capnp.Segment, sz int32) (Narrowing_revokeBranch_Results_List, error) {
+// NewNarrowing_withdraw_Results creates a new list of Narrowing_withdraw_Results.
+func NewNarrowing_withdraw_Results_List(s *capnp.Segment, sz int32) (Narrowing_withdraw_Results_List, error) {
 	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0}, sz)
-	return capnp.StructList[Narrowing_revokeBranch_Results](l), err
+	return capnp.StructList[Narrowing_withdraw_Results](l), err
 }
 
-// Narrowing_revokeBranch_Results_Future is a wrapper for a Narrowing_revokeBranch_Results promised by a client call.
-type Narrowing_revokeBranch_Results_Future struct{ *capnp.Future }
+// Narrowing_withdraw_Results_Future is a wrapper for a Narrowing_withdraw_Results promised by a client call.
+type Narrowing_withdraw_Results_Future struct{ *capnp.Future }
 
-func (f Narrowing_revokeBranch_Results_Future) Struct() (Narrowing_revokeBranch_Results, error) {
+func (f Narrowing_withdraw_Results_Future) Struct() (Narrowing_withdraw_Results, error) {
 	p, err := f.Future.Ptr()
-	return Narrowing_revokeBranch_Results(p.Struct()), err
+	return Narrowing_withdraw_Results(p.Struct()), err
 }
 
 type Narrowing_renew_Params capnp.Struct
@@ -4746,12 +4782,12 @@ type Narrowing_renew_Params capnp.Struct
 const Narrowing_renew_Params_TypeID = 0xff7f46c263ffb9f8
 
 func NewNarrowing_renew_Params(s *capnp.Segment) (Narrowing_renew_Params, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
 	return Narrowing_renew_Params(st), err
 }
 
 func NewRootNarrowing_renew_Params(s *capnp.Segment) (Narrowing_renew_Params, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
 	return Narrowing_renew_Params(st), err
 }
 
@@ -4787,35 +4823,28 @@ func (s Narrowing_renew_Params) Message() *capnp.Message {
 func (s Narrowing_renew_Params) Segment() *capnp.Segment {
 	return capnp.Struct(s).Segment()
 }
-func (s Narrowing_renew_Params) Unused() (Narrowing_Unused_List, error) {
+func (s Narrowing_renew_Params) Permits() (capnp.UInt64List, error) {
 	p, err := capnp.Struct(s).Ptr(0)
-	return Narrowing_Unused_List(p.List()), err
+	return capnp.UInt64List(p.List()), err
 }
 
-func (s Narrowing_renew_Params) HasUnused() bool {
+func (s Narrowing_renew_Params) HasPermits() bool {
 	return capnp.Struct(s).HasPtr(0)
 }
 
-func (s Narrowing_renew_Params) SetUnused(v Narrowing_Unused_List) error {
+func (s Narrowing_renew_Params) SetPermits(v capnp.UInt64List) error {
 	return capnp.Struct(s).SetPtr(0, v.ToPtr())
 }
 
-// NewUnused sets the unused field to a newly
-// allocated Narrowing_Unused_List, preferring placement in s's segment.
-func (s Narrowing_renew_Params) NewUnused(n int32) (Narrowing_Unused_List, error) {
-	l, err := NewNarrowing_Unused_List(capnp.Struct(s).Segment(), n)
+// NewPermits sets the permits field to a newly
+// allocated capnp.UInt64List, preferring placement in s's segment.
+func (s Narrowing_renew_Params) NewPermits(n int32) (capnp.UInt64List, error) {
+	l, err := capnp.NewUInt64List(capnp.Struct(s).Segment(), n)
 	if err != nil {
-		return Narrowing_Unused_List{}, err
+		return capnp.UInt64List{}, err
 	}
 	err = capnp.Struct(s).SetPtr(0, l.ToPtr())
 	return l, err
-}
-func (s Narrowing_renew_Params) Forwards() bool {
-	return capnp.Struct(s).Bit(0)
-}
-
-func (s Narrowing_renew_Params) SetForwards(v bool) {
-	capnp.Struct(s).SetBit(0, v)
 }
 
 // Narrowing_renew_Params_List is a list of Narrowing_renew_Params.
@@ -4823,7 +4852,7 @@ type Narrowing_renew_Params_List = capnp.StructList[Narrowing_renew_Params]
 
 // NewNarrowing_renew_Params creates a new list of Narrowing_renew_Params.
 func NewNarrowing_renew_Params_List(s *capnp.Segment, sz int32) (Narrowing_renew_Params_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, sz)
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1}, sz)
 	return capnp.StructList[Narrowing_renew_Params](l), err
 }
 
@@ -4841,12 +4870,12 @@ type Narrowing_renew_Results capnp.Struct
 const Narrowing_renew_Results_TypeID = 0xaeff68b51d1b4e5c
 
 func NewNarrowing_renew_Results(s *capnp.Segment) (Narrowing_renew_Results, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Narrowing_renew_Results(st), err
 }
 
 func NewRootNarrowing_renew_Results(s *capnp.Segment) (Narrowing_renew_Results, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Narrowing_renew_Results(st), err
 }
 
@@ -4882,25 +4911,33 @@ func (s Narrowing_renew_Results) Message() *capnp.Message {
 func (s Narrowing_renew_Results) Segment() *capnp.Segment {
 	return capnp.Struct(s).Segment()
 }
-func (s Narrowing_renew_Results) Revoked() (capnp.UInt64List, error) {
-	p, err := capnp.Struct(s).Ptr(0)
-	return capnp.UInt64List(p.List()), err
+func (s Narrowing_renew_Results) Clock() uint64 {
+	return capnp.Struct(s).Uint64(0)
 }
 
-func (s Narrowing_renew_Results) HasRevoked() bool {
+func (s Narrowing_renew_Results) SetClock(v uint64) {
+	capnp.Struct(s).SetUint64(0, v)
+}
+
+func (s Narrowing_renew_Results) IsUnused() (capnp.BitList, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return capnp.BitList(p.List()), err
+}
+
+func (s Narrowing_renew_Results) HasIsUnused() bool {
 	return capnp.Struct(s).HasPtr(0)
 }
 
-func (s Narrowing_renew_Results) SetRevoked(v capnp.UInt64List) error {
+func (s Narrowing_renew_Results) SetIsUnused(v capnp.BitList) error {
 	return capnp.Struct(s).SetPtr(0, v.ToPtr())
 }
 
-// NewRevoked sets the revoked field to a newly
-// allocated capnp.UInt64List, preferring placement in s's segment.
-func (s Narrowing_renew_Results) NewRevoked(n int32) (capnp.UInt64List, error) {
-	l, err := capnp.NewUInt64List(capnp.Struct(s).Segment(), n)
+// NewIsUnused sets the isUnused field to a newly
+// allocated capnp.BitList, preferring placement in s's segment.
+func (s Narrowing_renew_Results) NewIsUnused(n int32) (capnp.BitList, error) {
+	l, err := capnp.NewBitList(capnp.Struct(s).Segment(), n)
 	if err != nil {
-		return capnp.UInt64List{}, err
+		return capnp.BitList{}, err
 	}
 	err = capnp.Struct(s).SetPtr(0, l.ToPtr())
 	return l, err
@@ -4911,7 +4948,7 @@ type Narrowing_renew_Results_List = capnp.StructList[Narrowing_renew_Results]
 
 // NewNarrowing_renew_Results creates a new list of Narrowing_renew_Results.
 func NewNarrowing_renew_Results_List(s *capnp.Segment, sz int32) (Narrowing_renew_Results_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1}, sz)
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, sz)
 	return capnp.StructList[Narrowing_renew_Results](l), err
 }
 
@@ -5100,11 +5137,11 @@ func (s Narrowing_revokeParent_Params) Message() *capnp.Message {
 func (s Narrowing_revokeParent_Params) Segment() *capnp.Segment {
 	return capnp.Struct(s).Segment()
 }
-func (s Narrowing_revokeParent_Params) Key() uint64 {
+func (s Narrowing_revokeParent_Params) Permit() uint64 {
 	return capnp.Struct(s).Uint64(0)
 }
 
-func (s Narrowing_revokeParent_Params) SetKey(v uint64) {
+func (s Narrowing_revokeParent_Params) SetPermit(v uint64) {
 	capnp.Struct(s).SetUint64(0, v)
 }
 
@@ -5188,6 +5225,159 @@ type Narrowing_revokeParent_Results_Future struct{ *capnp.Future }
 func (f Narrowing_revokeParent_Results_Future) Struct() (Narrowing_revokeParent_Results, error) {
 	p, err := f.Future.Ptr()
 	return Narrowing_revokeParent_Results(p.Struct()), err
+}
+
+type Narrowing_closing_Params capnp.Struct
+
+// Narrowing_closing_Params_TypeID is the unique identifier for the type Narrowing_closing_Params.
+const Narrowing_closing_Params_TypeID = 0xbfedf23617806432
+
+func NewNarrowing_closing_Params(s *capnp.Segment) (Narrowing_closing_Params, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Narrowing_closing_Params(st), err
+}
+
+func NewRootNarrowing_closing_Params(s *capnp.Segment) (Narrowing_closing_Params, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Narrowing_closing_Params(st), err
+}
+
+func ReadRootNarrowing_closing_Params(msg *capnp.Message) (Narrowing_closing_Params, error) {
+	root, err := msg.Root()
+	return Narrowing_closing_Params(root.Struct()), err
+}
+
+func (s Narrowing_closing_Params) String() string {
+	str, _ := text.Marshal(0xbfedf23617806432, capnp.Struct(s))
+	return str
+}
+
+func (s Narrowing_closing_Params) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Narrowing_closing_Params) DecodeFromPtr(p capnp.Ptr) Narrowing_closing_Params {
+	return Narrowing_closing_Params(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Narrowing_closing_Params) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Narrowing_closing_Params) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Narrowing_closing_Params) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Narrowing_closing_Params) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Narrowing_closing_Params) Kept() (capnp.UInt64List, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return capnp.UInt64List(p.List()), err
+}
+
+func (s Narrowing_closing_Params) HasKept() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Narrowing_closing_Params) SetKept(v capnp.UInt64List) error {
+	return capnp.Struct(s).SetPtr(0, v.ToPtr())
+}
+
+// NewKept sets the kept field to a newly
+// allocated capnp.UInt64List, preferring placement in s's segment.
+func (s Narrowing_closing_Params) NewKept(n int32) (capnp.UInt64List, error) {
+	l, err := capnp.NewUInt64List(capnp.Struct(s).Segment(), n)
+	if err != nil {
+		return capnp.UInt64List{}, err
+	}
+	err = capnp.Struct(s).SetPtr(0, l.ToPtr())
+	return l, err
+}
+
+// Narrowing_closing_Params_List is a list of Narrowing_closing_Params.
+type Narrowing_closing_Params_List = capnp.StructList[Narrowing_closing_Params]
+
+// NewNarrowing_closing_Params creates a new list of Narrowing_closing_Params.
+func NewNarrowing_closing_Params_List(s *capnp.Segment, sz int32) (Narrowing_closing_Params_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1}, sz)
+	return capnp.StructList[Narrowing_closing_Params](l), err
+}
+
+// Narrowing_closing_Params_Future is a wrapper for a Narrowing_closing_Params promised by a client call.
+type Narrowing_closing_Params_Future struct{ *capnp.Future }
+
+func (f Narrowing_closing_Params_Future) Struct() (Narrowing_closing_Params, error) {
+	p, err := f.Future.Ptr()
+	return Narrowing_closing_Params(p.Struct()), err
+}
+
+type Narrowing_closing_Results capnp.Struct
+
+// Narrowing_closing_Results_TypeID is the unique identifier for the type Narrowing_closing_Results.
+const Narrowing_closing_Results_TypeID = 0xae70486e17c7879d
+
+func NewNarrowing_closing_Results(s *capnp.Segment) (Narrowing_closing_Results, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
+	return Narrowing_closing_Results(st), err
+}
+
+func NewRootNarrowing_closing_Results(s *capnp.Segment) (Narrowing_closing_Results, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
+	return Narrowing_closing_Results(st), err
+}
+
+func ReadRootNarrowing_closing_Results(msg *capnp.Message) (Narrowing_closing_Results, error) {
+	root, err := msg.Root()
+	return Narrowing_closing_Results(root.Struct()), err
+}
+
+func (s Narrowing_closing_Results) String() string {
+	str, _ := text.Marshal(0xae70486e17c7879d, capnp.Struct(s))
+	return str
+}
+
+func (s Narrowing_closing_Results) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Narrowing_closing_Results) DecodeFromPtr(p capnp.Ptr) Narrowing_closing_Results {
+	return Narrowing_closing_Results(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Narrowing_closing_Results) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Narrowing_closing_Results) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Narrowing_closing_Results) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Narrowing_closing_Results) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+
+// Narrowing_closing_Results_List is a list of Narrowing_closing_Results.
+type Narrowing_closing_Results_List = capnp.StructList[Narrowing_closing_Results]
+
+// NewNarrowing_closing_Results creates a new list of Narrowing_closing_Results.
+func NewNarrowing_closing_Results_List(s *capnp.Segment, sz int32) (Narrowing_closing_Results_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0}, sz)
+	return capnp.StructList[Narrowing_closing_Results](l), err
+}
+
+// Narrowing_closing_Results_Future is a wrapper for a Narrowing_closing_Results promised by a client call.
+type Narrowing_closing_Results_Future struct{ *capnp.Future }
+
+func (f Narrowing_closing_Results_Future) Struct() (Narrowing_closing_Results, error) {
+	p, err := f.Future.Ptr()
+	return Narrowing_closing_Results(p.Struct()), err
 }
 
 type Deadlocks capnp.Client
@@ -7801,349 +7991,355 @@ func (f NoOp_trackAndCancel_Results_Future) Struct() (NoOp_trackAndCancel_Result
 	return NoOp_trackAndCancel_Results(p.Struct()), err
 }
 
-const schema_d1b6a2c5f0e34a97 = "x\xda\xacZ}x\x14\xe5\xb5?gf\xc3\x06\x9a\xb0" +
-	"\x99L(!\"\x0b\x18P\xd2B!\x94\xa7\x9aG\xdc" +
-	"\x10>\x83`3\x04\xe4\xa3\xb6\x97\xc9\xee\x9b\xec\x98\xdd" +
-	"\x99ef\x96\x10\xae4\xe8SD\xaaV\xd3\x07\x14\xe8" +
-	"\xd5+\xbdZ\x85G\xdar+\xb6RQ\xe1\x91j[" +
-	"\xa9h\xb5\xb7\xf4\xea\xd3R\xa5\x96\xb6\xf6\x8a\xad^\xb1" +
-	"\xd5\xb9\xcfyg\xe7#\x9bM\xf0\x8f\xfb\x17\xec\x99\xf7" +
-	"\xf3|\xfc\xce\xef\x9c73\x8f\x8fn\x8e\xcc\xaa\xec\x19" +
-	"\x07B\xfb\x15X6\xc29\xf3\xbd\xb6\xe4\xbd\xb9%[" +
-	"A\x1a\x8b\x00\x91(\xc0\xec}\x15\x8d\x08\x11\xe7\xbd\xaa" +
-	"9U\xe3>s\xbc\xf0\xa5\x0c\xe9\xd3\x8e\x8a\xc9\x08(" +
-	"\xf7W$\x00\xff\xd7x\xe3O\x8f\xacxy\xbbT)" +
-	":\xf7.}\xe3\x9d\x13\xdf~\xfc%\x00\x94\x0fW\xec" +
-	"\x95\x8fV|\x01@>S\xb1]\x9eU\x19\x05p\x0e" +
-	"w:\x07/\x9c\xdb\xb1#\xb4\xcb\xb8\xca\xa5\xb4\xcb-" +
-	"\xebn];5r\xf6\xeb U{_\xca*\xeb\xe8" +
-	"\x8bv\xfd\x85kF\xfd\xe3K\xb7C\xf1\x06oW\x1c" +
-	"\x91\xdf\xa3\x0df\x8f\xa9\x8c\x0a\xf2\x97G\xd3\x0e\x8f?" +
-	"\xfd\x8dg\xae\xfa\x87s'(cP,,\xb4pt" +
-	"\x1d\x9dv\xf9\xe8\xef\x01:k\xaei|x\xc6\xb6\xf8" +
-	"7@\xa9D\x0c\xd6+\x13\xa2\x00\xf2\xd9\xd1\xc7\xe5\xb7" +
-	"i\x1d\xf9\x1c\x1f\xfc\xf1\x1fg\xce\xd8\xf4\xd8\x8f\xbf\x09" +
-	"\x92\xec\xdf\xfd\xe6\xd8(ZmG,\x01\xe8\x1cyy" +
-	"\xea\xcd\x0d\x7f\x9f\xb8\x0b\x94\xb1(\x80\xbb\xca\xec\xfd1" +
-	"\xbe\xdf\xa1\xd8[\x80\x1fo\x9e\xdf\xfb\xcb9\xcf\xdd\x13" +
-	"\\x[U\x07]\xeb\xfc\xe7\xc4\xf1\xbfX\xfc\xf9{" +
-	"i\xa6\xe8\xcd\xdcP\xd5\x88\x80\xb3{\xab\x9eC@\xe7" +
-	"\xfc\xe4*\xe5\x97\xe7\xef\xd9\x0d\xd2\x18\x7fw\xb5\x9a\xaf" +
-	"\xadU\xd3\xeek\x96L\xbbw\xf1\xfbo}+\xa4\xb4" +
-	"\x1d\xd5\\\x9d\xe5;\xab\xbe\xd2f\xdfz\x9f;\x95\x7f" +
-	"\xc9W\xb7\xd0\x97\x83\xd9\xdb~\xbdl\xfb\x82\x7f\x1f\xa4" +
-	"\xce/W\x1f\x91Y\xf5X\x009[\xbdX\xdeUM" +
-	"\xda\xdc\xbe\xa1\xea\xb9\xff\xbc\xa1\x9b\x06\x0f\xd2\xd5\x96\xea" +
-	"\x03\xf26\x1a%\xdf\\\xdd\x03\xe8\xe4\xebV\x9f\xff\xca" +
-	"\xdc+\x1e\x0e\x0e#\x9f\xa9\xfe\x10\"N\xebo\x97\xec" +
-	"~\x7f\xf5\xbb\x8f\x80\"\xa3\xef-\xfc6\xf2\x89\xea\x97" +
-	"\xe5\x97\xf8\x1a'\xf9\x1a\xab\x9e\xbf&\xb1\xec\xf1\x0b\x8f" +
-	"\x14|\x8d\xebd\x9a\xdc@7\x9e%\xd3\x80\x87\x9e\xbe" +
-	"\x7f\xd9\xe9\x0d\xb7\xec\x07I\x8exK\x01\xce\xbeS\x16" +
-	"P\xde#G\x01\xdaw\xca\"\xb6? \x0b\x08\xf0\xf1" +
-	"\xa87\x0f\xaa\x9d;\x0f\x06\xba\xef\x97\xb9\xeeo\xb8\xee" +
-	"\x92K\x0f\xa7\x9d\xef\x86]z\x8b\xbb\xcd6\x99\x14\xfb" +
-	"\xda\x07\xd9\xdb\x1f\xff\xf3C\x87\xc3\x03\x0e\xcbd\x1b\xf9" +
-	"(\x1f\xb0\xf0P\xfd\x87?\xfbi\xf3\x91\x90\xe6_\x97" +
-	"\xabi\xed?\xff\xe0\x86\x96\xab\xde\xbc\xe7HH\xf3'" +
-	"\xdc/\x89;\xb7\xde\xb1\xfb\xc5\x99O\x0e\xd2\xfcA\xf9" +
-	"\x80|\x98\x0e/\x1f\x92\xb7\xcbXC\x9a/\x7f\xea\xd8" +
-	"\xf7w\xbc\xd8\x7f\x14\xa4Ja\xc0\xe0s\xf2\x01\xf9<" +
-	"\x0d\x9e\xfd\xb6\xbcX\x00t\xbe\xf7#\xeb\xe1\xcd\xaf\xdd" +
-	"\xf8T\xe1\xac\"\xf7\xc01\xfc\xac\x87\xc6\x90\x13_{" +
-	"]\xeb\xbe\x9f|\xf7\xabO\x91\xa7E\x0aGZ\xfei" +
-	"\xba\xed\xecU\x9f\xbe\x0b\x01\x9d\xbf\xc6\x1e|\xe83\x93" +
-	"?~:t\x9b\xb3cG\xd1\x99o\x9d\xb4\xf1\xe4\xc1" +
-	"\xbb\xa2\xcfp\xff\x0eB\x91[\xf7\xe4\xd8w\xe5\xd3c" +
-	"\xe9\x7f\xaf\x8e%\xdb\xbcy\xd7\xb4\xdd\xb7\xef\xfc\xed3" +
-	"n\xb0\xf0Uf\xd5\xf2\x9b?<'\xb2\xe1\xbf\x8e\x9f" +
-	"?6\xe8\xe6\xe3j\x0f\xc8\x93ji\x89Kk\x17\xcb" +
-	"\xad\xf4?\xa7\xff\x86\xf5\x87\xf7\\\xf6\xe2\xb3\xa1\xc3\xcc" +
-	"\xaa\x15h\x99\x15\xc9i\x07\x9f\x92\x16?7h\x991" +
-	"\xb5G\xe4K\xf92\xe3j\xb7\xcbY\xbe\xcc\xe3\xff\xec" +
-	"\xff\xca\x9f\xabv=\x17\xb2\xc3\xaaZ\x1e\x1b\x9f\xdbz" +
-	"\xe1\xdc?2\xfd\xcf\x87\x8d;\xaf\x96[\xbf\xb5\x96\x8c" +
-	"{\xf5\x9b\xcf\xdcZ\x7f\xdd\xf5?+\xba\xb4\xeb\xb2\xd9" +
-	"\xdaw\xe5^\xbeW\xbe\x96\xb4\x9bX\xa4_8s`" +
-	"\xed/\x8aB\xa4\x8cFH\xe3\x8e\xcb\xe3\xc6\xd1\xfac" +
-	"\xc6\xc5\x11\xd0y\xe5\xd4\xbeEY<x\xaa\x08|\x16" +
-	"bT\x00\x90\xe7\xd5\xed\x95[\xebh\xe2\xc2:R\xe8" +
-	"\xde\xf6\xafw/=\xf1\xc4\xa9\x90&\xf6\xd5\xf1 n" +
-	"<\x11k-\xfb\xf0\x89St\xc2\x00\x94\xeb\\P\xe6" +
-	"s\xd5\xfb/O?(\xbe\x1f\x9e\xfbv\x1d7i\x9d" +
-	"\xb4\xfe_\xe7\xbe|\xfb\xcb\x83\xb4\xf8j\xdd7\xe5\xd7" +
-	"i\xfb\xd9\xa7\xeb\xb6\xa3\xfc\xea%\xa4\xc6\xb2\x7f9\x8d" +
-	";\x0c\xe7\x97<x\xbd\x9d\x8e^\xc2A\xe8\xc4%\xb4" +
-	"\xd3g\xf6n\xdbr\xd9\xd1\x86_\x15\x03\xea\x08\xba\xc8" +
-	"\x9c\xf1G\xe4\xb9\xe3i\xceU\xe3\x1d\x04tnz\x03" +
-	"\xcf,\x8d=\xfd\xab\xd0\xb9\xb2\x13\xb8\x93\x94}\xe9\x07" +
-	"\x07wn\xde\xf1\xebPnX5\x81g\xa0\xb7^n" +
-	"\xfbE\xc5\xcdc\xff;4g\xae;\xe7\xa6UW?" +
-	"{M\xc5\xdc\xdf\xd2\xe9\x04\x1fZ8<M\x99\xf0\x1b" +
-	"y\xd6\x04\x1a;}\xc2j\xday\xa6]\xff\xd5y3" +
-	"\x13\xbf\x0b\x9b\xbd?\xbe\x82.r_\x9c\xcc~\xfb\x0b" +
-	"?\xb9^\xbed\xd1\xefA\xaa\x8c\x0cP\xcc\xc9\xf8\x11" +
-	"\xf9\xd58\x81\xcb\xa9\xb8\x88\xed\xaf\xc5\x05\x04p\xae\xe9" +
-	"~\xe8\x9a\xef\x1c5\xcf\x86s\xc3K\xf1jZ\xef4" +
-	"_\xef\x96\xf3?i\xfa\xd6\xf9\xbdgA\xa9\xe6\xb9\x81" +
-	"\x1f\xfc\xa38G\xf8\xb2\x89<\xf0F\x8f\xff\xcd\x0b\x1b" +
-	"\x0e\xae\xf9\x03\xe9.d\x0c>T\xde3i\xaf\xbco" +
-	"\x12M\xbao\x12\xd7\xdd\xb7\x95\xef<\xbb\xa7g\xd1[" +
-	"\x05\xab\xf3\xf5\x8e]\xb6\x8ev<y\x19\xedx\xb2}" +
-	"\xc7um\x7f\xb9\xff\\!\x1b\xb9Vw\x07\\\xb8\x8c" +
-	"l\xd5\xb8\xed\x9ew*O7\xfd%\x8c\xafk\xeb\xb9" +
-	"\xeb\xab\xf54\xe0;\xb7M\xa8x\xacc\xf9_K\x01" +
-	"\xfe\xd1\xfa\xe3\xf2\x89z\xfa\xdf1>\xb6\xff\xc3\xdf\xe8" +
-	"3?\xff\xbb\xf3\xa1\x08\x9b>\x85\x9b\xe5\xf9k\x9b_" +
-	"I\x1dg\xef\xf2\xdcV\x1c@c\xa6\xfcI\x9e4\x85" +
-	"\xc7\xfc\x94\xb7\x00\x9d'\x8f\x8f\xd8\xbb\xf9\xadG\xdf%" +
-	"\x1d\x84\xa0\x8e\xab\xa0l\xea\x01\xb9r*\xfdo\xe4T" +
-	"\x0a\xb6\xcb~<a\xce\x8bk\x9e\xfd[X\x03\xfb\xa6" +
-	"\xf2\xf3\xef\x9fJ\x1a\xd8;\xfb\x7f\xb6\\\xb9k\xff{" +
-	"!'\xfa)}\x8f8O\xdc\xf3\xf3\xbf9g\xc6\xbf" +
-	"O\xd6\xf0\xef~\x88\xcf\x9d\xfd\xc4T\x1e\x9d\xdf\xda~" +
-	"\xff\xfe\x1fn|\xf4}:IY\xf1\xed_\xba\xfcg" +
-	"\xf2\xeb\x97\xf3\xe8\xb8\xfca\x01\xd0Y\x12\xa9\x97\xb6\xde" +
-	"\xf5\xd8\x07\xc5~\xcf\x0f~\xb4\xe1\x80|\xa2\x81\x1b\xa8" +
-	"\xe1\x0b4Zx\x7f\xe2\xcfw\xbeq\xf5\x05W%~" +
-	"\x12\xe6\x83\xe7L\xff\xbd<o:w\xeb\xe9\xfc \x1f" +
-	"<\xe1$\x8f/\xeas\x06\x84\xf7\xda\x19<\xbc\xd5\x19" +
-	"=0\xdd\xd9\xa8\xda:\xb3g$E5\xa7\xe7\x9a\xae" +
-	"SM\xd3\xe8\xd1\xf4\xae\x19&\xdbht\xb3\xfa\x15," +
-	"n\xe53\xb65\xe4\xb8.\xd5\xa6QV>\x9a\xb1-" +
-	"%\"R^@\x00\xa9r)\x80R!\xa2R+\xa0" +
-	"\xa3\xf3\xe1,\x05\x00X\x1d\x11\x01\xb1\x1a\xd0_\x12\xf9" +
-	"\x92-\xaa-&\xd3J\x05\x86s\xb3tc\x10\x99\x92" +
-	"\xd4\x120\x00\xa9\xb2\xc9\xc9\xa9\x96\xc5R\x0b\x18\xc4l" +
-	"U\xcb\xf4-R\xb5L\xded\x89\x05\x8c~*\xe5b" +
-	"Y(\xb6\xd0\x83\x1fiV\x0b\x08\xd2\x94(\x06\x9c\x0c" +
-	"\xbd|#\x8dk\x02A\xaa\x8c\xf6\xa5XF\xdb\xc8\xcc" +
-	"fLt\xe4\xf5T\x865c\x1b\x06\xe7\x8d\xf0\xf3." +
-	"`V\xd2\xd4:Xj\x86\xa6\xdb\xcc\xecT\x93\xcc\xaa" +
-	"oSM5k\x01\x14\xab\xcb\xf8bn\x86\xc9R\x9a" +
-	"\xc9\x926\xd7VF\xb4\xad\"\x05\\\xa7\x9a\x09W\xa9" +
-	"\\\x09~\xc2\x94\xa4\xa6 \x0e\xa4\xca\xc6 \xabH#" +
-	"\x9b\x12\xab\xf4\xbc\xc5R\xf1\x95\xcc\xccZ\x89\xe5\xccN" +
-	"\x1b)e\"\xbf\xbaG\x81\xd0\xcb\xeb\xd2y\xba\xde\xd9" +
-	"(\x06\xe1\x8b\x1e[\x97N\xd3\xb7\x93Q\x14|&\x8a" +
-	"\x1e_\x97\x8e5\x80 \x1d\x8e\xa2\xe8\xa7\x0b\xf4R\x9f" +
-	"\xb4\xbf\x11\x04\xe9\xbe(F|\xcc@\xf0\x98j\xff\x8d" +
-	" H;\xa2X\xe6\xfb!z\x84I\xdaB\xf36D" +
-	"q\x84\x1fi\xe8\xe1\xb6\xc4\xe8,k\xa3\x18\xf5\x81\x0a" +
-	"\xc1c`\xcbi\xcd\x85\xd1\x84\xebR\xcd\x98p\x1d\xb5" +
-	"\x19c\xe4\x89\xcd\x18WSF\xcenF\xc7\x95\xb7\x98" +
-	"\x10S\xf5d\xba\x19\xe3&\xd3\x19M\xe8\xd4t\xcdJ" +
-	"\xfb#\xdaT\x88\x99L\xb7\x07\xda\xd8\xb5[;37" +
-	"\x92\x93g\xb4\xac\x16\xd8M\xa9\xf0\xbd|a#\x80\xd2" +
-	",\xa2\xb2L@\x09\xb1\x06I\xd8J\xc2\x05\"*m" +
-	"\x02JB\xa4\x06\x05\x00i9\x09\x97\x88\xa8\xac\x140" +
-	"\x9e4\xf2\xba\x8d#A\xc0\x91\x80\xf1\x8e^\x9bY\xc1" +
-	"/\xd6\x95\xd7\xb1\x1c\x04,\x0f\xc5\x88\xc0\xcf\xf3ES" +
-	"\xeb\xd2t\xd56LhC\x0c\x9f\xa3\xae\xd49\x1a\x82" +
-	"s\xa0P8FKp\x0cQKaU\xc0$\x00\xb1" +
-	"\x0a0\xa6\xabY\x86\x15 `\x05`\x9ff\xb5\x99\xc6" +
-	"\xa6^D\x10\x10\xa1X=-\xaa\x9dL\xcfpC\xc4" +
-	"w\xfd0\x06\xd0f\xe5\"*5\x02\xf61\xdd65" +
-	"fa%\x08X\x098<\xa0\xd0bb\xd6R\xaa\xfc" +
-	"\xb5\xd4&\x00\xe5\x06\x11\x95t\xe8\x86\x8c\x94\xba^D" +
-	"%\x13\xdcP\x9b\x0c\xa0\xa4DTr\x02J\"\xd6\xa0" +
-	"\x08 eivZD\xc5\x160at\xdc\xc8\x92v" +
-	"\x00Dq\x9b\x82\x07\xab\x82(sU\x11\xedf\xbd\x9e" +
-	"Y\x12\x16355\xe3\xfd,\xc2\x82b\xd8l1\xc9" +
-	"\xe7|X,\xba\xeb\x02\xa6\xa62F\xb2\xdb\x9a\xd1i" +
-	"d2F\x8f\x0f\xb2\xcaD\xff\xba/\x91\xea^\x10Q" +
-	"\xf9u\xe8\xba\xaf\xd2-N\x89\xa8\xbc\x16\\\xf74\xa9" +
-	"\xe0\x15\x11\x95wB\xd7}{\x1d\x80\xf2\x17\x11\x95\x0f" +
-	"\x04\x94\"X\x83\x11\x00\xe9=\x1a\xf9\x8e\x88\xed\x15(" +
-	"\xa0T\x865XF\xe9\x10\x1b\x01\xda#(b{\x15" +
-	"\xc9G\x0858\x02@\xae\xc4\x16\x80\xf6r\x92\xd7\x90" +
-	"<\x1a\xa9\xe1IW\xc2&\x80\xf6\x0a\x92\xd7\xa2@\x1e" +
-	"2\xbf7\x99a\x9e\x87$6jI[\xcbz\xfe\x1b" +
-	"\xb7l\x96\xb3p4`\x9b\x88\xdc\xabF\x03:\x9a5" +
-	"\xdf\xc8\xe62\x0cD\xdb\x9f\x18\xefQ5\xdb\x1fY\x15" +
-	"\xa49@\x12\xc67\xe4Y\x9ey\xea\xefK\xab\xd6\xca" +
-	"\xbc\xa9\xfb\xbbv\xb2\x1ef\xd9\x83\xa2f`\x14'\xd3" +
-	",\xd9\x1dDq\xc8O\x1b\x02?\x8du\xe4\xad^\xcf" +
-	"\xff\x8b\xcdL0n\x9bj\xb2{\x9e\x9e\x9a\xaf\xeaI" +
-	"\x96q\x97\xb3\xc3\x90?\x82\x8f]M\xb1\xc1R3\xf2" +
-	"\xba\xadeZL\xa3\x9b\xe9^\x88x\x03=gH\xb8" +
-	"\xde\xa0D0\x94\xdd%l\x88\xadV5[\x89p0" +
-	"\xf7J/\xf4\xaa}I\"\x90,\x8b&\\\x1f\x1a\x88" +
-	"^nBYd\x98\xb1\x1e\xd5L\x11T\x94\xfb\x97\x9d" +
-	"FPQ/\xa223\xe4Y\xd3W\x00(\x9f\x15Q" +
-	"\xb9R@\xd16\x06\xc3\x82ci]\xbaj\xe7M@" +
-	"6(\x84\x85\"\xed\xd4'\xdc\x9b\x16\x0dp\xe1\x82\xa7" +
-	"g\xcc\x0c}(\xffLd\x95+DT>\xefBU" +
-	"\xc1\xf6\xb1\x94j\xab\x17E\x117=\xd4\xb7\xa91:" +
-	"Hx\xa7\xa6R\xd7o\x0c\xb6\xfa\xc4\xf0P\x12\x0c=" +
-	"NB\x14\x04\xda\x10\xddS;k\xde\xfdC\xff\xb2S" +
-	"\xff\xf1C\x00(\xf6\xa9\"\xe8hS)\x19\x0d\x05\x1d" +
-	"\xe1\xd1:#\xe4\xb0b\xf9\"\xe2\xe5\x81n\xbd\x80}" +
-	"\xee\x9a)/\xacF\x16\x02\xb0\x18\x8f<&c%\xd3" +
-	",\xab\x06x4\x04\x94\x9blC\x9e\xc2m\x08#\x0c" +
-	" ;\xdc\x13\xd0\x1a6\xb1\x16\x8fAoL\x8c\x06\xb9" +
-	"\x9eBA\xe0\xd5\x09\xe8\xf5\xb3\xa4Y\x8d\x1e\x99\xf3\xba" +
-	"%\xe8\xf5\xed\xa4q\x8d\x9c\xcc\xc5y\xd87c\x9c\xef" +
-	"U2N\x98\x1a\xb3\xf3&\xa3\x8d\xd6\xa3@\xc5?\x81" +
-	"\x1f\xa2,a\x07\x00\x0ar%~\x13\x00E\xb9\x127" +
-	"\x03`D\x1e\xc9\x7f\x97\xc9#q\x1d\x00\x8e\x90\xcb\xf8" +
-	"\xb8\xa8\x8c\xfc{\xb9\xf4\xd1-\x008R\xba@\xab\x8c" +
-	"\x92\xce\xd3?\x9f\x92\xce\xd1\x9c\x0a\xe9\x9c\x09\x80\x95\xd2" +
-	"Y\xfag\xb4t\x86&\xc6\xa4\xd7i\x9d*\xe9\xf4R" +
-	"\x00\x94\xa4Wi\x95j\xe9%\xfa%K'iz\x8d" +
-	"t\x82&\x8c\x91\x8e\x91\xf0\xd3\xd2\xd1&\x00\x1c+\x1d" +
-	"6\x01\xfa\xd2\xaa\x9e2:;\x9dn\x96\xb3\xc9o\x80" +
-	";N\xa7aR\xf03L\xcd7t[M\xdah9" +
-	"I5\x93Yd\x98=\x90P\xcd\x94\xa6w9\xa6\x8b" +
-	"^+\xd1Xk\xe4M\x8be\xb0\xd31z\xf4\x05\x9a" +
-	"J\xe8\x9c\xb4\xf9\x0c\x9a\x0fQ\xb6\xc9vR\x85\xcc\x05" +
-	"\x896\xd3\xe8`\x96\xa3\xa5X6g\xd8\xacLO\xf6" +
-	"^\xcbz-\xe8\xe1\xb0gAG\xe1\xdf\x14\xebT\xf3" +
-	"\x19{\x91{\x18M\xc7.'\xabj\x99\x0ec\xd32" +
-	"\x88\x93A,'\xcb,K\xedb-\x10\xcf\xa7\xba\x98" +
-	"\xed\xa4LU\xd3W\x1a\xdd\x10e\xba\xe5\xa4\x99j\xda" +
-	"\x1dL\x05\"\xcc&\xeb\xcc[j\xc6\x02\x00'\xa3\xda" +
-	"l\xc0]8\xf4hz\x17\x00\xf4\xb9\x9c\xc4rT\xdd" +
-	"\xeaa\xe6\x0a\x06q\x8b\x99\x1b\x99\xd3\xc1\x133\xa3\x05" +
-	"\x12\xc9\xb4\xaa\xe9\x96\x93Q\xcd.\xb6\x9cY\x10\xa7S" +
-	"X\x17C\x14?6B\xe4ki\x88\xefy\x90\xb2\xbc" +
-	"! Z\x92PH\xd6\x0a\xc1\xdc2\x11\x955C\x15" +
-	"E\xb1\xb4a\xd9^\xfa!\xd4+\xceDCP\x08\x0f" +
-	"\xe8\xc6\xfb\xa7:L\x98\xf6}\x11\x95'C\xa7z\x82" +
-	"N\xf5\x98\x88\xca3t\xaar\xf7TGi\xe4\x8fD" +
-	"T\x9e%\x0aq\xb7K!\x8e\x11\x85xFD\xe5\x05" +
-	"\xa2\x10\xfd.\x85\xf8)\x09\x9f\x17Qy\x85\x18\x84\xc8" +
-	"\x19\xc4@\xaa2\xa2\x8c\xd3\x87\x01T%\x9e#g\xf1" +
-	"\xf1\xdbT\xf5n\xefG<\xc5rv\x1a\xa3 `\x14" +
-	"\xd0\xe9Qu\xdbZ\xadjdl\x9fsjV\x0b]" +
-	"U\x03Q\xef\xf2\x84}\xba\x91\xd5t\xe6/:<\x01" +
-	"\xe0\x88\xa4\x9a\xa6\xb6Q\xcd\x0c.\xd1\x84\"C\xaf\x8a" +
-	"\xf3\x92\xaa(AM.\x956\x9a\x82\xb4\xf1I\xc8b" +
-	"\x09\xd6\xec\xd2\x87A\xd8\xb7Z\xb5c\xc9\xb4{\x08\x97" +
-	"\x00x}x\xf4\xda\x91\x92\xd4\x01\x8242\xeax\x0c" +
-	"\x03\xa2\xddL\x1f\x88oe\xc5\x89\xd9c+E\x14\xc4" +
-	"J\xb8\x09 \x80Z\xef}\x05\xbdf\x974k\x1d\x08" +
-	"\xd2\xb4(\x06\xbd\x13\xf4\x9a\xdb\xd2\xa5\xc4E\xa4\xa8\xe3" +
-	"U\xc2 2\xab\x19\x13n:)U<\x97bG\x83" +
-	"\x99Tq\x08\xf2\xd2\xaed\xce\xfb\xe4\xcd\x86bk/" +
-	"\x8f\xf3\x9a\xb9\xa8\x9c\xea\x08Gt\xa4\x10\xd1\xa1\xd2\xc9" +
-	"c\xdfJC(\xa0\xfd\xdbGY\xabOW\xfa\x0cB" +
-	"'5\xe3\xf9\xf8\x80\xfa\xaa\xe8T+\x0d\x97\x17\xdb\x8c" +
-	"\x97w5\xfey\xb6P\xdc\xdd$\xa2r[\xc8\xfb\xb6" +
-	"Q\xd8n\x15Q\xb9#\x840;\x88\xc8\xdd&\xa2\xb2" +
-	"\x93bYtc\xb9\x9f\xd4s\xb7\x88\xca\xa3\x14\xcb\x11" +
-	"7\x96\xf7\x93\xf3>(\xa2\xf2}\xf7\xe8\xa6\x91\xca\x93" +
-	"\xe1\xcc\xc1\xe4/\xae\x1bz2\xa0}&Kj9\x8d" +
-	"\xe9\x80\xf6\xe0\xb1^\xde\xb1\x00\xc0\xa3\x1dU\xc1\xf3\x8f" +
-	"\xcb\xe6\x136\x81\xae\x8d\xd5 \x94\xe8\x04]\xaf\xdab" +
-	"\xab\x17\x7f\x15\x8e\xe3\x06`K\x10\x80\x95\xf8\xb13\x98" +
-	"\xb8\xf5\xb1T\xe3\x9c9\xb3\xae\xf2\xce\x19\xcfeTM" +
-	"\x1f\xa4\xea\xf2!\xa9|)z^\xec|m\xaa\x19\x1d" +
-	"\x9aP\xfa\xc00y\x18>\x19F\x8aR@\xa5\x1bv" +
-	"Z\xd3\xbb\x06\x03\x15zc0G\xca\xa9\xe5\x81\xea\xb5" +
-	"\xe7\xd1\xebmK\x87\xa8\xc1\xf5P\x14\x83\xd7\x18\xf4z" +
-	"\xe5\xd2\x1e\xfav'uy\xbc.&z\xcde\xe9f" +
-	"\xc2\x93^\xea\xf2xoR\xe8\xbd\xa5J\xd9\xa5 H" +
-	"\x8c\xba<\xde\xe3\x1cz\xaf+\xd2Z\xe2Y\xcb\xa9\xcb" +
-	"\xe3=3\xa0\xf7\x9c(\xcd\xdb\x0c\x82tU\xb4\xafp" +
-	"\xa7f\xec+\xc0p3\xbay\xbe\xddV!j\xe7-" +
-	"\xde\x8eq)#\x004c\x9c\xdb\xa6\x19\x1d\xcfF\x90" +
-	"p\xadT\xaaM\xe3\"j\xa1i\x17\x14x!\x1b-" +
-	"-\xd8cA`\xa3y\xe4PW\x8b\xa8,\x11\xd0\xe9" +
-	"t{\x87\x03\x9d\xd6\xef<\xbaN\xdb\xa7Y\x0b7\x11" +
-	"\x8f*n\x86\xa0\x17\xbc\x09\x97h\x91q\xea\xfd\xbd\xdf" +
-	"&\x88\xf8\xa3\x88\xca\xdfC\xb1{~E\xb8\x16/\x04" +
-	"oq-\x8en\xf8\xca\x95\xb8.\\rK\x11\x91G" +
-	"\xb0<\x86\xcbkH>\x91\xe4e\x11\xb7\xa4\xbf\x14W" +
-	"\x00\xb4\x8f'\xf9\x15\x18\xe4dy\x0a.\x05h\xaf'" +
-	"y3\xc9\xa3\xe8\x96\xf4syI\x7f%\xc9\x17\x90\xbc" +
-	"\\\xa8\xc1rzE\xe2-\x80\xabI\xbe\x04\x85\x025" +
-	"\x19\x1c\xf0j*e2\xcbb\x80\xc5\x85~\x11nd" +
-	"\xd5^\xce\x03A4SAv\x1f\x16y\xfe?\xb0\xc6" +
-	"\xe8\x9c\xaff2>s\xd0\xac\xc5\xbcx)\xdd\xd2\x1a" +
-	"@\x15\x06%\xe7\xe2\x84\xe4\xb6\x12\x87l\x92\x87\xa3y" +
-	"\xd0Z\xe1\x9a\x98\xb7\xaeE\xb7\x02\xa9\xf5=g\x0fe" +
-	"\xa1\xdd\"*\x0f\x86\xb2\xd0>r\xe5\x07\x0aX.\x94" +
-	"\xb9\xa8\xbf\xbf!\xc0\xf2\x82\xd7H\x07\x09\x97\x1e\x11Q" +
-	"y,\xd4\x03:DN\xff\xa8\x88\xca\xf3\xe4/#\\" +
-	"\x02w\xa2)\xa0z\xa5\x93\x98\x93\xe5I\xb2\x95\xe7T" +
-	"/\x91\xd9\xbd9\xe6\xfdH\x98L\xb5\x0c\x1fl\xfbR" +
-	"\xbc\x00\x0e\xb5s\xfc\xc6}\xc1(z>\xdb\xc1Lo" +
-	"\xfa'i\xad{\x0a\x0c\xa7\xfd\xc9A\xa9\x1b\xd5R\xd6" +
-	"Pe\xae\x1b\xa0j\x87\x910\xed\xd6T\x86\xd4\\8" +
-	")o\xb3h\xa9\x0c\x1b\x16Q\x0a\xf5\xe9P\x84\xa3P" +
-	"\xc0p/\x1c\xa6$\xf6\xf0\xce\xce[A\x151\x14_" +
-	"o.\xf0\xf5\x8e\x105\x17D\xd7\xda\xc7\xc8\x88O\xba" +
-	"F\xf4\xac}\x82\x00\xe5Y\x11\x95S!k\x9fl\x09" +
-	"\xd3u\xa1@\xd7\x9b\xc2t],\xd0\xf5u\x85.\xe2" +
-	"\xef\x8a\xbb\xd3NZ\xb5\xe6%\x93,\x07Q\x9b\xf9a" +
-	"\xdb\x972\x8d\\\x8e\xa5|\xc2\x9d1\xf4\xaee\xdaF" +
-	"\x06\x98\xf2t\xd0\x97\xd7\xdd^v\xe17o\xbc\xdb\x01" +
-	"\x1cX\xf9\x0enf\x10Yj\x90\xde\\\x93-a\x19" +
-	"1c\x14\xe1\xe9\xd2Po\xd3\xc3\xd3\xf7H\xf8w\x11" +
-	"W\x84\xe0T\xfa\x884\xfa\x81\x88\xed\x91\x10\x98\"\x92" +
-	"\xd3\xfcS\xc4\xf6r\x0cT%\x97a\x03\xc0\x0a\xf4\xbb" +
-	"\xa3\x82\xd7\x1d]\xe1uA\xeb9\x94V\xb9P:\x89" +
-	"\xcb'\x92\xfc\xb3$\x8f\x8a.\x94N\xc3&\x0fbg" +
-	"r(\x95\\(\x9d\xce\xa1\xfa\xb3$\xbf\x12\x05tr" +
-	"\xa6a\x1bI#\x13\x8a'\xa7\x93Q\x7f\xcdu#\xaf" +
-	"<b9#\x99\xf6~E7\xaa\xf6E\x1a\xf6\xc3\x80" +
-	"\xb1\x93\xd2\xd4\x8c\xf5E=\x03\xe8\xf7\xf3\x13\xb6\x96\xec" +
-	"fA#'\x04\xc6\xa9A\x009l\xbf\xcak\xd8\x97" +
-	"\x08\xce\x1a\xa14\xe5\x19\xb6u\xee\xad7T\x05V\x88" +
-	"\x8f\xe9\xeb\x82\xbe\xe5\x80M\xd2\xaa\xb5pSN3K" +
-	"\xded\x88\xb7\xce\x12\xcd\xc2\x86RU_]@\xee." +
-	"Z\xae\xbb(\x7fm\xa13\x93\xb1\xa1\xa8\xac\xf46h" +
-	"\x0em0\x97\xfc\xf6J\x97\xad\xc4r\xaa\x9d\xf6,\x19" +
-	"-\x99V\x87kv\x17w\xd6\x8a\xab\x9f\x951\xeam" +
-	"\xd2\x99B/--\x85\x97\x96M\x01Y\xca\x93,'" +
-	"\xa2r\x13\xc5\x17\xba\xf1\xd5K\xe7\xb4ET\xb6R\xad" +
-	"\x11q\x81h\xcb\xe6\xa0T\xe9s\xd3F(\x0d\xf8O" +
-	"\x97\x05JekYf\xe4\x83\xa70j7\xf9Oa" +
-	"\xbc\xf9d\xb51\x13\x12\xed,i\xe8\xa9A\xe5\xbd\x8b" +
-	"\x12\xcbU-F\x1d\xa5\xe1\x9e\xc4\x84ROs\xe2\xe0" +
-	"\xa7\xb9P\xa3\xb9\x80\x83\xdeK\x86\xfbJW\xba\xc10" +
-	"\xa8\x83\xea\xb9R(\x1c\xea\x82p\x08mr1jQ" +
-	"X\xe8b\xf9\xc4\xdb\xefb%\xa3\x09\xa0|MD\xe5" +
-	"\xee\x10L\xde\xd9\x12\x94\x8c^:\xe9\xa7$q\x87\x88" +
-	"\xca\xeeP:\xd9\xd5T(#\xff\x8dx\x82\xb52m" +
-	"\x98F\x1e\xc4\xae\xb4\x1f`\x19\xcd\xb2\xadv\xdb\x84\xb8" +
-	"\xaa\xa7B\xd9\xa23\x93\xb7\xd2\xcco\xe9$\x98N\x1d" +
-	";?1\xb8M\xf3!\x9e\x15\xe6\x17:\x90l\x93\x0d" +
-	"<zfzw,&\xa8\x85[\xca\x0b9\xcf]@" +
-	"\xe2\xf5az\xfde\x0e\xcekH\x9e\"\xb9\xb8\xdeM" +
-	"\x09*v\x00\xb4\xaf'y&\x9c\x134\x0e\xdai\x92" +
-	"\xdb\xe1\xa4\xb0\x81\x83\x7f\x8e\xe47\xf1\xa4\xa0\xbaI\xa1" +
-	"\x17o\x04h\xdfD\xf2\xaf\x91<\xda\xe1&\x85\x9b\xf9" +
-	":[I~\x07O\x0a\xa2\x9b\x14v\xf0\xe3\x7f\x8d\xe4" +
-	"w\x93|de\x0d\x8e\x04\x90\xefD\x13\xa0\xfd\x0e\x92" +
-	"\xef&\xf9\xa8d\x0d\x8e\x02\x90w\xe1-\xf4g\x89$" +
-	"\x7f\x80\xe4\x9f*\xaf\xc1O\x01\xc8\xf7\xf1{\xed&\xf9" +
-	"\x83(\x0c\x0a*\"o*=\x9a\x84Xr!'$" +
-	",\xdbd\xaa\xffZ\xe7hd<\xa6f!\xaa\x05\xbd" +
-	"6\xc7(\xbc:\x83h\x10E\xf7\xff\xee\xb5@\xc2\xdd" +
-	"~\xad\x96\x05\xf4\xdbq\x8ef\xb5\xeaI-\xc5 \xa6" +
-	"\xdbj&\xd4\xca#kv\xa8 &\xbb}\xe7P\x93" +
-	"\x03\x09\x87\x96\xcde\xb4\xa4fC\xbcM\xd5L\x0bG" +
-	"\x80\x80#\x08\x0d\x0c\xdd\xd6\xf4<C\xef\x90\xbe;u" +
-	"\xb0\xb46$:\xac4\xe6\xc5\xe8m\x91\\\xe7\x0a\xdf" +
-	"uB\x89\x9d?oz\xbe#a\xe3\x80Z\xcb\xf3\x9d" +
-	"1\xdcVU~\xc2/\xb4V\xe4i|\x9d+\xbc\xda" +
-	"\x09\xdd\xe6\x8a<\x0f\x9b\xc2\x9e\xe9\xbf\xb6.\xe4\xcb4" +
-	"\x93|Y\xf8\xb5\xb5\x95\xbb\xe0\x12\x92\xaf\x0c\xf3\x09\x85" +
-	"\xcb\xdbH~\x03w\x9d\x88\xeb:kq\xf3\x00W\x1e" +
-	"\x89\xae\xeb\xa8\xb84\xec\xca\xc3\x97O\x03\xf3H_\xe1" +
-	"- \x00k\xffO\xb8\\\xb0\x1e\x86[$4k\x09" +
-	"\xcb\xa4\x86\xac\xb1\x0cj\xf4\xaf`6DC\x8f\xb6\x0e" +
-	"\x11\x17k\xa5jB\x94zA\x9e\xd4m\x0d\xb5Z\x90" +
-	"\x98\xc7\x9b\xf7\xc5\x1fx\x0dR\xfa\xcf#\x82\xae\xf8\xea" +
-	"h\xc1\xe2\x17\x03\xc4\x1bK\x01bG\x08\xfc\xbc'\xf5" +
-	"]-\x01\xf8I\x11\xc1E\xc4=\x949v\x8a\xa8<" +
-	" \x94\xeeSs\x8f\xa7\xb6\x05\xc4\xd4\x8e\xe0\x95\x9c\xc7" +
-	"G\x9a\x99\xda@R]\x9c\x0d\x07\xbcy_\xe4%p" +
-	"\x98\xc6Ts\x90\xc7\xe7.\x0d\x9a\x1e\x89<\xefs\x07" +
-	"\xf6\xf6\xff\xe2\xa8`\xefpu]8\xe2\xff\x0d\x00x" +
-	"\x035\xa1"
+const schema_d1b6a2c5f0e34a97 = "x\xda\xacz\x7f\x94\x14\xd5\x95\xff\xbdU=\xd3\x03\x99" +
+	"\xa6\xa7\xa6\x06\x19~6\x98A`\x82\x08C\xf8F\xe7" +
+	"\x88=\x0c\xbf\x11\xcc\x14\x83\xf2#&\xb1\xba\xfb\xcdL" +
+	"IwUSU\xcd\x00_\xcd\x80g\x0d\x12C\"9" +
+	"\xa0@\xa2\x1b\xb3\x12\x85#\x89l\xc4\x04\"*\x1c\x88" +
+	"\x92h\x04\xa3Y\xc9\x9a\x13\x89\x1ac\x12\xb2b\xa2+" +
+	"f\xd7\xdas_u\xfd\xe8\xee\x19\xf0\xec\xd9\xbf\xba\xfb" +
+	"\xd6\xab\xf7\xee{\xf7\xde\xcf\xfd\xdc\xfbz\xea\xc8x[" +
+	"dZ\xec\xc5\xe1 tN\xc6\xaaj\xe7\xec\x0f;\xd2" +
+	"\xf7\xe5\x17l\x04i\x18\x02D\xa2\x00\xd3_\xa8mA" +
+	"\x888\xef\xd7\xcd\xa8\x1b\xfe\x99c\xc5'UH\x8f\x0e" +
+	"\xd6^\x8e\x80\xf2\x91\xda$\xe0\x7f\x1ao\xfc\xe9\x91\xa5" +
+	"/m\x96b\xa2s\xdf\xa27\xde=\xf1\xbd'N\x03" +
+	"\xa0|\xb6v\xb7\xfcN\xed\xe7\x00\xe4Xl\xb3\xfc\xc5" +
+	"X\x14\xc09\xd8\xe5\xec\xbf\xf0\xce\x96-\xa1U\xe6\xc6" +
+	"\x16\xd1*w\xac\xfa\xea\xca+\"o}\x0d\xa4z\xef" +
+	"\xc9\xb4\xd8\x08z\xa2\xddt\xe1\xba\xc1\xff\xf8\xc2\xddP" +
+	"\xbe\xc0\xf0\xd8ay\\l\x02\xc0\xf4\x19\xb1\xf9\x82\xbc" +
+	"g\x08\xad\xf0\xc4\xd3\xdfx\xe6\x9a\x7f8[A\x19\x8a" +
+	"bq\xa2\xadCF\x90\xb6;\x86\xfc\x10\xd0Yq]" +
+	"\xcb\xc3S\xeeL|\x03\x94\x18b0_\x95\x10\x05\x90" +
+	"\xaf\x8c\x1f\x93g\xc4\xe9\xdb\xb48\x0d\xfe\xf8\x8fS\xa7" +
+	"\xac{\xfc\xa7\xdf\x02I\xf6\xf7~2>\x98f;\x1d" +
+	"O\x02:\x87_\xbabS\xf3\xdf\xc7\xee\x00e\x18\x0a" +
+	"\xe0\xce2\xfd|\x9c\xafw!\xfe6\xe0\xc7\x1bf\xaf" +
+	"\xff\xd5\x8cg\xef\x0d\x1dk];m\xeb\xfcU\xe2\xa8" +
+	"_\xce\xff\xec}\xf4\xa6\xe8\xbdy\xb0\xae\x05\x01\xa7\x1f" +
+	"\xa9{\x16\x01\x9d\xf3\x97\xd7)\xbf:\x7f\xefN\x90\x86" +
+	"\xfa\xab\xef\xa9\xe7s\xef\xaf\xa7\xd5W,\x98t\xdf\xfc" +
+	"\x0f\xde\xfev\xe8\xd0^\xa8\xe7\xc7Y\xb3\xbd\xeeK\x1d" +
+	"\xf6W\xefw_\xe5O\x0e\xd5\xf3u\xf7\xe7\xeezu" +
+	"\xf1\xe69\xff\\q\x9c\x0f\xd6\x1f\x96\xf7\xd6\x0f\x03\x90" +
+	"\x0f\xd4\xcf\x97\xcf\xd4\xd3in^S\xf7\xec\xbf\xde\xbc" +
+	"\x9a\x06W\x9c\xd5\xd1\xfa}\xf2I\x1a%\x9f\xa8\xef\x05" +
+	"t\x0a#\x96\x9f\xff\xd2\xcc\x89\x0f\x07\xca\xc8\xe3\xe5\x8f" +
+	" \xe2,\xfc\xdd\x82\x9d\x1f,\x7f\xef\x11Pd\xf4\xbd" +
+	"\x85\xefF\x1e$\xbf$\x0f\x95\xe9\x9b$\xd3\x1c7>" +
+	"w]r\xf1\x13\x17\x1e)\xfa\x1a?\x93\x9c\xdcL;" +
+	".\xf0\x01{\x9e~`\xf1\x995w\xec\x05I\x8ex" +
+	"S\x01N?-\x0b(\xff\x96&\xea|U\x16\xb1\xf3" +
+	"MY@\x80\x8f\x07\xbf\xb9_\xed\xda\xbe?8\xfbW" +
+	"\xe4\x14\x9d\xc1\xfd\x9b\x9f\x1d\xa6/\xc8\xff \xe4\x86G" +
+	"\xe5Vzr\xf3\x0d#G\x1f\xecq~@V\xf1\xcf" +
+	"|\xaf\xab\xc1\x01\xae\xc1k\x1f\xe6\xee~\xe2\xcf{\x0e" +
+	"\x86\xc3a\\\x03\x99M\x9e\xd4@F\x99{\xa0\xe9\xa3" +
+	"\x9f\x9fl;\x1c2\xca\xc2\x86z\x9a\xfc\xcf?\xba\xb9" +
+	"\xfd\x9a7\xef=\x1c2\xca4\xf7Ir\xeb\xc6\xaf\xef" +
+	"|q\xea\x93\x95>\xde\xb0O\x1e\xd7@\x074\xbaa" +
+	"\xb3\x9c\xa3oN\xcdSG\x1f\xdb\xf2\xe2\xb6# \xc5" +
+	"\x84\x92\xc176\xec\x93\xbfHC\xa6\xafl\xf8\xb2\x00" +
+	"\xe8\xfc\xf0'\xd6\xc3\x1b^\xbb\xf5\xa9\xa2\xae\"=\x1a" +
+	"\x7f\x19\xd7\xf5\xca\xcb\xc8\xbf\xaf\xbfa\xe1\x83?\xfb\xc1" +
+	"W\x9e\xa2\xedF\x8a*\x9d\xbc\x8cv;\xfd\xf4e\xdf" +
+	"D@\xa7%\xb3q\xd8\xff{\xef\xdc\xd3\xe1\xed\xaa\x8d" +
+	"|\x0a\xad\x91\xb6\xfb\xd7\xf8C{>s\xf9\xc7O\x87" +
+	"\xb6\xbb\xabq0m\xea\xcdoN\xday\xf7\xf6\xdf=" +
+	"\xe3\x06\x0f\x7f\xb2\xa9\x91o\xf7\xe1\x19\x915\xffv\xec" +
+	"\xfc\xd1\x8a\xedj\x8d\xfb\xe45\x8d\xb4\xdd\\\xe3|y" +
+	"\x17}s\xb6\xdd|\xcb\xc1]\x9f~\xf1xh\x81M" +
+	"\x8d\x02M\xb34=i\xffS\xd2\xfcg+\xa6a\x8d" +
+	"\x87\xe5\x1c\x9fFk\xdc,\x1f\xe1\xd3<\xf1_\xdb\xbe" +
+	"\xf4\xe7\xba\x1d\xcf\x86\x0e\x7fO#\x8f\x95\xab6^x" +
+	"\xe7\x1f\xd9m\xcf\x85\xb7\xb8\xad\x91\x9b|\x17\xdf\xe2\xb5" +
+	"o>\xf3\xd5\xa6\x1bn\xfa9\x0f\xf2\x00\x8f\\\x17>" +
+	"\xd2\xf8\x9e|\x92\xafu\xa2\x91\x8e49O\xbfpv" +
+	"\xdf\xca_\x96\x85L\x15\x8dP\x87\x1f\x93\xb5\xe14?" +
+	"\x1b\x9e@@\xe7\xe5S\x0f\xce\xcb\xe1\xfeSe`4" +
+	"\x17\xa3\x02\x80\xbcm\xc4ny\xd7\x08zq\xc7\x08r" +
+	"\xbd\xdd\x9d_[\xbd\xe8\xc4\xa1S\xa1\x938?\x82\x07" +
+	"u\xcb\x89\xf8\xc2\xaa\x8f\x0e\x9d*q\xdb3#8H" +
+	"\x9f\xe5\xef\xaa\x0fL\xe8yH\xfc \xfc\xee\xcc\x91\xdc" +
+	"L#\xa4[\xfe\xff\xcc\x97\xee~\xa9\xe2\x14\xc7\x8f\xfc" +
+	"\x96|\xe5H\x1a9i\xe4f\x94\xc7\x8f\xa2c\xac\xfa" +
+	"\xf2\x19\xdcb8\xbf\xe2\xc1\xec\xad\x14\x1b\xc5Ai\xe8" +
+	"(Z\xe93\xbb\xef\xbc\xfd\xd3G\x9a\x7f]\x0e\xb0\xd5" +
+	"\xb4\x91;G\x1d\x96\xb7\xd2D\xd3\xb7\x8cr\x10\xd0\xb9" +
+	"\xed\x0d<\xbb(\xfe\xf4\xafCz\x1d\x19\xc3\x9d\xa4\xea" +
+	"\x0b?\xda\xbf}\xc3\x96WCA\xbag\x0c\xcfHo" +
+	"\xbf\xd4\xf1\xcb\xdaM\xc3\xfe=\xf4\xceV\xf7\x9d\xdbn" +
+	"\xbc\xf6\xf8u\xb53\x7fG\xda\x09>\xd4p\xb8*\x8c" +
+	"\xf9\x8d\xbci\x0c\x8d\xbd}\xccrZy\xaa\xdd\xf4\x95" +
+	"YS\x93\xaf\x87\xcd~6\xb1\x946r.Af\xbf" +
+	"\xfb\xf9\x9f\xdd$\x8f\x9c\xf7{\x90b\x91\x92\x83\x19=" +
+	"\xf6\xb0<~,\x81\xcd\xd8\xb1\"vN\x1e+ \x80" +
+	"s\xdd\xea=\xd7}\xff\x88\xf9V8W\x8c\x1b[\xcf" +
+	"\x81a,\xcdw\xc7\xf9\x9f\xb5~\xfb\xfc\xee\xb7@\xa9" +
+	"\xe7\xb9\x82+\xbed,G\xfc\x1b\xc7\xf2h\x1b2\xea" +
+	"7\xcf\xaf\xd9\xbf\xe2\x0ftv\xa15\xf9P\xf9\x9dq" +
+	"\xbb\xe5\xf3\xe3\xe8\xa5s\xe3>G\xe1\xfd=\xe5\xfb\xc7" +
+	"w\xf5\xce{\xbbhuw\xbe\xa6U\xb4\xe2\xca&Z" +
+	"\xf1\x85\xce-7t\xfc\xe5\x81wJ\xb2\xd3\xfa\xa6V" +
+	"\x1a\xb1\xa9\xe9m\x0a\xef;\xef}7v\xa6\xf5/a" +
+	"\xc0\xbdq<\xf7\xfd/\x8e'k~\xff\xae1\xb5\x8f" +
+	"\xa7\x96\xfc\xb5\xbf\x0cph\xfc1\xf9\xe8x\x1e\x04|" +
+	"\xec\xb6\x8f~\xa3O\xfd\xec\xeb\xe7C!6\xe9\x0an" +
+	"\x97\xe7\xaeo{9s\x8c\xbd\xc7\x93]y\x04IW" +
+	"\xfcI\x1e}\x05}\x1b~\x05\xe9\xf4\xe4\xb1\xea\xdd\x1b" +
+	"\xde~\xf4=:\x84\x10\xc0\xf13\xc0\x09\xfb\xe4A\x13" +
+	"\xe8[\xd5\x04\x8a\xb6O\xfft\xcc\x8c\x17W\x1c\xff[" +
+	"\xf8\x08\xee\x9f\xc0\xf5\xdf3\x81\x8e`\xf7\xf4\xff\xb8\xfd" +
+	"\xea\x1d{\xdf\x0fy\xd1\x09z\x1eq\x0e\xdd\xfb\x8b\xbf" +
+	"9gG}@\xe6\xf0\xf7\xbe\x9f\xbf;\xfd\xe0\x04\x1e" +
+	"\x9e\xdf\xde\xfc\xc0\xde\x1f\xaf}\xf4\x03\xd2$Z\xbe\xfb" +
+	"\x17&\xfe\\>3\x91g\x95\x89\xc3D@gA\xa4" +
+	"I\xda\xf8\xcd\xc7?,w|\xae\xf8\x8c\xc9\xfb\xe4\x99" +
+	"\x93i\xf45\x93\xb9\xf1\x84\x0f\xc6\xfeb\xfb\x1b\xd7^" +
+	"p\x8f\xc4\xcf\xca|\xf0\xfe)\xbf\x97\x0fM\xe1\x84`" +
+	"\x0aW\xe4\xc3CN\xfa\xd8\xbc>'\xec\xab\xa7\xaf\xe2" +
+	"\xe1}\xe6\xaa$\\\xe9\xacUm\x9d\xd9S\xd2\xa2\x9a" +
+	"\xd7\xf3\xad7\xa8\xa6i\xf4jz\xf7\x14\x93\xad5V" +
+	"\xb3\xa6\xa5,a\x15\xb2\xb65\xe0\xb8n\xd5\xa6QV" +
+	"!\x9a\xb5-%\"R2@\x00)\xb6\x08@\xa9\x15" +
+	"Qi\x14\xd0\xd1\xf9p\x96\x01\x00\xac\x8f\x88\x80X\x0f" +
+	"\xe8O\x89|\xcav\xd5\x16\xd3=J-\x86s\xb5t" +
+	"k\x10\x99\x92\xd4\x1e0\x02)\xd6\xea\xe4U\xcbb\x99" +
+	"9\x0c\xe2\xb6\xaae\xfb\xe6\xa9Z\xb6`\xb2\xe4\x1cF" +
+	"?\x95\x1a\xb1*\x14[\xe8\xc1\x8f4\xad\x1d\x04i|" +
+	"\x14\x03\x8e\x86^\xbe\x91\x86\xb7\x82 \xc5\xa2}\x19\x96" +
+	"\xd5\xd62\xb3\x0d\x93\xa9\x82\x9e\xc9\xb26\xec\xc0@\xdf" +
+	"\x08\xd7w\x0e\xb3\xd2\xa6\x96b\x99)\x9an3\xb3K" +
+	"M3\xab\xa9C5\xd5\x9c\x05P~\\\xc6\xe7\xf3S" +
+	"L\x96\xd1L\x96\xb6\xf9ieE\xdb*;\x80\x1bT" +
+	"3\xe9\x1e\xaaR\x83\x18x\xbe4\xa8%H$RU" +
+	"kb\x193sVr\x09\xb3{\x8c\x8c\xd2\xc4\xb7\xe9" +
+	"\xd1\x1f\xf4\x12\xb7,a+\x08r\x15F1\x88U\xf4" +
+	"\xb8\xbat\x816z.\x8a\x82\xcfC\xd1c\xeb\xd2\xd9" +
+	"f\x10\xa4W\xa2(\xfa\xc9\x01\xbdD'\x9dl\x01A" +
+	":\x12\xc5\x88\x8f\x10\x08\x1eO=\xb0\x08\x04io\x14" +
+	"\xab|\xa7C\x8f\x14I\xf7\xd3{\xdb\xa2X\xed\x87\x15" +
+	"z(-\xddI\xba\xac\x8fb\xd4\x87%\x04\x8f\x7f\xe5" +
+	"n\x05AbQ\xac\xf1\xe9\x04z\x14LZI\x86\\" +
+	"\x12M\xba\xce\xd5\x86I\xd7e\xdb0N>\xd9\x86\x09" +
+	"5c\xe4\xed6tz5\xbb'c\xaa\xbd\x00\xd0\x86" +
+	"\x09\x93\xe9\x8cFwi\xbaf\xf5\xb4\xa1\xe3\xbe\xd6\xa1" +
+	"B\xdcd\xba\xdd\x86}\xe9\xacaizw\xa9\xd1]" +
+	"Cv2s-y}V\xcbi\x81!\x95Z\xdf\xed" +
+	"\xe7\xb6\x00(m\"*\x8b\x05\x94\x10\x1b\x90\x84\x0bI" +
+	"8GD\xa5C@I\x884\xa0\x00 -!\xe1\x02" +
+	"\x11\x95e\x02&\xd2FA\xb7q\x10\x088\x080\x91" +
+	"Zo3+\xf8\xc5\xba\x0b:\xd6\x80\x805\xa1\xa0\x11" +
+	"\xb8>\x9f7\xb5nMWm\xc3\x84\x0e\xc4\xb0\x1e#" +
+	"\xfa\xd3\xa39\xd0\x03\x85\xa2\x1a\xed\x81\x1a\xa2\x96\xc1\xba" +
+	"\x80Z\x00b\x1d`\\Ws\x0ckA\xc0Z\xc0>" +
+	"\xcd\xea0\x8du\xeb\x11A@\x84\xf2\xe3iW\xedt" +
+	"\xcf\x147f\xfcX\x08\x83\x02-V#\xa2\xd2 `" +
+	"\x1f\xd3mSc\x16\xc6@\xc0\x18\xe0\xc5\x11\x86&\x13" +
+	"s\x96R\xe7\xcf\xa5\xb6\x02(7\x8b\xa8\xf4\x84v\xc8" +
+	"\xe8Po\x11Q\xc9\x06;\xd4h`FD%/\xa0" +
+	"$b\x03\x8a\x00R\xeer\x00\xa5GD\xc5\x160i" +
+	"\xa4nei;@\xa6\x84M\x11\x86uA\x0c\xbaG" +
+	"\x91\xcc33\xa7\xf9v\x8a2=\xe3}\xf7\xb5\xaf)" +
+	"\xd3\xdes>\xd7Yl\x0b\xbc\x81E\x10Q3Y#" +
+	"\xbd\xda\x9a\xd2ed\xb3F\xaf\x8f\xb7\xcaX\x7f\xa3\xa7" +
+	"\xe9\xd0\x9e\x17Qy5\xb4\xd1WhS\xa7DT^" +
+	"\x0b6z\x866\xff\xb2\x88\xca\xbb\xa1\x8d\x9e[\x05\xa0" +
+	"\xfcED\xe5C\x01\xa5\x086`\x04@z\x9fF\xbe" +
+	"+bg-\x0a(Ua\x03VQM\x85-\x00\x9d" +
+	"\x11\x14\xb1\xb3\x8e\xe4\xd5B\x03VS\x15\x8e\xed\x00\x9d" +
+	"5$o y4\xd2\xe0\xa6_l\x05\xe8\xac%y" +
+	"#\x0a\xe4\x1b\xb3\xd7\xa7\xb3\xcc\xf3\x8d\xe4Z-mk" +
+	"9\xcfs\x13\x96\xcd\xf2\x16\x0e\x01\xec\x10\x91\xfb\xd3\x10" +
+	"@G\xb3f\x1b\xb9|\x96\x81h\xfb/&zU\xcd" +
+	"\xf6G\xd6\x05\x09\x0f\x90\x84\x895\x05V`\xde\xc1\xf7" +
+	"\xf5\xa8\xd6\xb2\x82\xa9\xfb\xabv\xb1^f\xd9\x15\xf1R" +
+	"\x1a\xbf\xe9\x1e\x96^\x1d\xc4o\xc8C\x9b\x03\x0f\x8d\xa7" +
+	"\x0a\xd6z\xcf\xf3\xcb\xd0\x9f#\xbam\xaa\xe9\xd5\xb3\xf4" +
+	"\xcclUO\xb3\xaco\xe1\x00\xfd\xab\xf9\xd8\xe5\x14\x15" +
+	",3\xa5\xa0\xdbZ\xb6\xdd4V3\xdd\x0b\x8erg" +
+	"H\xba\xde\xa0D0\x94\xe7%l\x8e/W5[\x89" +
+	"p\xac\xf7J/\xf4\x1a\x01\x92D\x08Z\x15M\xba>" +
+	"T\x8a[nn\x99g\x98\xf1^\xd5\xcc\x10H\xd4\xf8" +
+	"\x9b\x9dD \xd1$\xa225\xe4YW.\x05P&" +
+	"\x8b\xa8\\-\xa0h\x1b\x95\x80\xe0XZ\xb7\xae\xda\x05" +
+	"\x13\x90U\x04\xafPv:MIw\xa7e\x03\\\xa0" +
+	"\xe0\x99\x1a\xb3\x03+\xe5\xebDV\x99(\xa2\xf2Y\x17" +
+	"\xa4\x8a\xb6\x8fgT[\xbd$~\xb8\xf9\xa1\xa9C\x8d" +
+	"\x93\"\xe1\x95Z\xfb\xdb~K\xb0\xd4'\x06\x86~a" +
+	"\xd0\xa3'\xc4F\xa0\x03\xd1\xd5\xdaY\xf1\xde\x1f\xb6-" +
+	">\xf5/?\x06\x80r\x9f*#_\x1d*%$\x9f" +
+	"\\\x0d\xb8\xc1b\xbejZ\x9ad\x17\xe7j<\xf5\xd1" +
+	"|q\x0e1\xa1\x93h\xe9\xe7\xcc\x17\x15\xfd`\x01\xe5" +
+	"'rK\x1f\xeb4\xebF\xbd`\xb9t\xae\x18\xa5X" +
+	"\x8c\xe7\xd2\xa5\x03\x8ed\xa5{XN\x0d\xe0m\x80\x9c" +
+	"`\xb25\x05\x8a\xde\x01lZB\xa3\xb8c\xa1u\xd1" +
+	"\x0c]>\x06\xbd1q\x1a\xe4:\x1e\xc5\x94W\x80\xa0" +
+	"\xd79\x93\xa6\xb5x4\xd1k\xbe\xa0\xd7!\x94\x86\xb7" +
+	"p\x9a\x98\xe0(\xd2\x86\x09\xbeV\xbfa\xc7\xd4\xb8]" +
+	"0\x19-\x94A\x81\x1a[\x84\xa5\x88\xf2hL\x01\xa0" +
+	" \x0f\xc7o\x01\xa0(\x0f\xc7\x0d\x00\x18\x91\x87\xf2\xdf" +
+	"U\xf2P\\\x05\x80\xd5\xb2\xc4\xc7E\xe5\x18\x7f^#" +
+	"\x0f\xc2;\x00p\x90\\\xc5\xe7\x19,\xfd7}|J" +
+	"z\x9f\xde\xaa\x95\xde7\x010&\x9d\xa7\x8f!\xd29" +
+	"z5.\xbdC3\xd5Io-\x02@I:K\xf3" +
+	"\xd4K\xbf\xa5_\xb2t\x86^o\x90N\xd3\x0bC\xa5" +
+	"\x17Hx\x99t\xb2\x15\x00\x87IGI\xd8(\x1di" +
+	"\x07\xe8\xebQ\xf5\x8c\xd1\xd5\xe5\xacfy\x9b\xfc\x11\xb8" +
+	"Cv\x19&\x81\x0a\xc3\xcclC\xb7\xd5\xb4\x8d\x96\x93" +
+	"V\xb3\xd9y\x86\xd9\x0bI\xd5\xcchz\xb7c\xbaN" +
+	"\xb9\x0c\x8d\x95F\xc1\xb4X\x16\xbb\x1c\xa3W\x9f\xa3\xa9" +
+	"\x84\xfai\x9b\xbfA\xefC\x94\xad\xb3\x9dL1#B" +
+	"\xb2\xc34R\xccr\xb4\x0c\xcb\xe5\x0d\x9bU\xe9\xe9\xf5" +
+	"\xd7\xb3\xf5\x16\xf4r8\xb5 U\xfc\xcc\xb0.\xb5\x90" +
+	"\xb5\xe7\xb9\xcah:v;9U\xcb\xa6\x8cu\x8b!" +
+	"A\x96\xb1\x9c\x1c\xb3,\xb5\x9b\xb5C\xa2\x90\xe9f\xb6" +
+	"\x931UM_f\xac\x86(\xd3-\xa7\x87\xa9\xa6\x9d" +
+	"b*\x10'7YW\xc1R\xb3\x16\x008Y\xd5f" +
+	"%{\xe1\x90\xa6\xe9\xdd\x00\xd0\xe7\xb2\x1c\xcbQu\xab" +
+	"\x97\x99K\x19$,f\xaeeN\xcaTu\xae\x17@" +
+	"2\xdd\xa3j\xba\xe5dU\xb3\x9b-a\x16$H\x0b" +
+	"\xab\xcf\xa5\x11\xd6\xa5\x10\xcb\x0f\x96\x10\xad[\x14b\x92" +
+	"^\xa4.i\x0e(\x9c$\x14\xc9\x80B0\xbaXD" +
+	"e\xc5@\xf5W\xbc\xc7\xb0l/\xbd\x11\xaa\x96g:" +
+	"\xb1\x7f\x8a\xe2\x01\xe9(_\xab\x83\x04\x1f\x8f\x89\xa8<" +
+	"\x19\xd2\xea\x10i\xf5\xb8\x88\xca3\xa4U\x8d\xab\xd5\x11" +
+	"\x1a\xf9\x13\x11\x95\xe3DQ\xeeq)\xcaQ\xa2(\xcf" +
+	"\x88\xa8<O\x14e\x9bKQN\x92\xf09\x11\x95\x97" +
+	"\x89\xa1\x88\x9c\xa1\x94R\xa1\xea*NOJ\xa8P\"" +
+	"ON\xe3\xe7\x07S\xd5}\xd4JdX\xde\xee\xc1(" +
+	"\x08\x18\x05tzU\xdd\xb6\x96\xab\x1a\x19\xddg\xb3\x9a" +
+	"\xd5N[\xd5@\xd4\xbb=a\x9fn\xe44\x9d\xf9\x93" +
+	"^\x9c`T\xa2rG\x82'\xc0\xfe8F\x93\x80q" +
+	"\x8a(\x0fD\x07\xf5\x0b\xa2\x1c\xf5T\xd3\xd4\xd6\xaa\xd9" +
+	"\x81\x0a\xcc\x12\xe2\xed\xf2\x90\x0a\xd4[\xae\xdaq\xe2!" +
+	"\x04F.\x93\xf0z\xfd\xe8\xb58%)\x05\x824(" +
+	"\xeaxT\x05\xa2\xab\x99^\x8alU\xe5\x19~\x00b" +
+	"k%]\xe8\x0f@\xd6\xbb\xc3A\xaf\x81&M[\x05" +
+	"\x824)\x8aA;\x06\xbd.\xb94\x9aH\x8d\x14u" +
+	"\xbc\xea\x1aDf\xb5a\xd2M$\xfd\x15\xe4\xfd\xd1\xac" +
+	"JJVn&^$\x069\xf1\x7f\xd5\xc0\x10\xca\xe6" +
+	"\\\x92\xe0\xb5yYE\x96\x0a\x87n\xa4\x18\xba\xa1\xea" +
+	"\xcb\xa3\xf1Js(r\xfd\xddG\xd9B\x9f\xf7\xf4\x19" +
+	"\x04Gj\xd6s\xe6\x92\x12\xadL\xabe\x86K\xb0m" +
+	"\xc6+\xc4\x06_\x9f\xdb)\xc0n\x13Q\xb9+\x14\xb4" +
+	"wR|n\x14Q\xf9z\x08J\xb6\x10#\xbcKD" +
+	"e;\x05\xad\xe8\x06\xed6:\x9e{DT\x1e\xa5\xa0" +
+	"\x8d\xb8A\xbb\x97B\xf1!\x11\x95\xc7\\\xd5M#S" +
+	" \xc3\x99\x95,2\xa1\x1bz:\xe0\x8f&Kky" +
+	"\x8d\xe9\x80v\xe5X/\xd1X!\xc2Q\x17\\1\xb9" +
+	"eA\xd2&\x94\xb5\xb1\x1e\x84~\xbaK7\xa9\xb6\xb8" +
+	"\xd0\xa3\xbf\xb5\x8e\xe3\xd2\x9e\xf6\x80\xf6\xc4\xf0c\xa7\x92" +
+	"\x01\xf6\xb1L\xcb\x8c\x19\xd3\xae\xf1\xf4L\xe4\xb3\xaa\xa6" +
+	"W\x1cu\xcd\x805A\x7f<\xbf\xdc\xf9:T3:" +
+	"03\xf5\xf9X\xebE\x88iYe\xda\x1f\x82\xe8\x86" +
+	"\xdd\xc3\xf1\xa8\x1cA\xd0\x1b\x83y:\x9fF\x1e\xab^" +
+	"\xd7\x1f\xbd\x96\xb9t\x80\xda-{\xa2\x18\\\xdc\xa0\xd7" +
+	"\x82\x97v\xd1\xb3\xad\xd4N\xf2z\xa3\xe8\xf5\xac\xa5M" +
+	")\xb7\xbd#\xfa\xf7[\xe8]\xd9J\xb9En{'" +
+	"\xe2\xdf\x01\xa2wi#\xadl\xe1\xed\x1d\xac\xf2o/" +
+	"\xd0\xbb\xb5\x94fm\x00A\xba&\xdaW\xdcS\x1b\xf6" +
+	"\x15\xf1\xb1\x0d\xdd\xdc\xdei\xab\x10\xb5\x0b\x16o\xef\xb8" +
+	"|\xd1\xed\xfep\xf3\xb4\xa1\xe3\x99\x09\x92\xae\xa1\xfak" +
+	"\xf6\xb8\xa0Z\xec\x05\x06\xc5b\xc8L\x8b\x8a&\x99\x13" +
+	"\x98i\x16\xf9\xd4\xb5.mv\xba\xdc\x96d\xa9\xdf\xfa" +
+	"\x0dM\xd7o\xfb4k\xee:\xe2N\xe5-\x15\xf4\xe2" +
+	"7\xe9\x92+2N\x93\xbf\xf69B\x89?\x8a\xa8\xfc" +
+	"=\x14\xbe\xe7\x97\x86\xeb\xfab\xfc\x96\xd7\xf5\xe8F\xb0" +
+	"\x1c\xc3U\xe1\xf2]\x8a\x88<\x88]\xea\xd9\xd9@\xf2" +
+	"\xb1$\xaf\x8a\xb8\xed\x81\xd1\xb8\x14\xa0s\x14\xc9'b" +
+	"\x90\x7f\xe5\xf1\xb8\x08\xa0\xb3\x89\xe4m$\x8f\xa2\xdb\x1e" +
+	"\x98\xc9\xdb\x03W\x93|\x0e\xc9k\x84\x06\xac\x01\x90g" +
+	"\xf1v\xc2\xb5$_\x80B\x91\x86T\xc6\xbc\x9a\xc9\x98" +
+	"\xcc\xb2\x18`y\xd3\xa0\x0c:r\xeaz\xce\xfd@4" +
+	"3A&\xbf(\xf8\xfc_\xc0\x8d\xd15[\xcdf}" +
+	"\x96\xa0Y\xf3y\xe5\xd2\x7fc\xac$\x87W\xe4\xe7\xf2" +
+	"\x9c\xe4\xb6&\x07\xec\xbd\x87\xa3\xb9b\xaep}\xcd;" +
+	"\xe2\xa2[~4\xfa\x9e\xb3\x8b\x12\xd1N\x11\x95\x87B" +
+	"\x89\xe8Ar\xe5\xef\x16\xe1\\\xa8r\x81\x7fos\x00" +
+	"\xe7E\xaf\x91\xf6\x13\x0c=\"\xa2\xf2x\xa8\x9ft\x80" +
+	"\x9c\xfeQ\x11\x95\xe7\xc8_\xaa]\xb2v\xa25\xa0u" +
+	"\xfd\xe71'\xc7\xf3\xe4B\x9eV\xbd\\f\xaf\xcf3" +
+	"\xefG\xd2d\xaae\xf8x\xdb\x97\xe1\xc5t\xa85\xe4" +
+	"\xdf\x07\x14\x8d\xa2\x17r)fz\xaf\x7f\x92\x8e\xbdw" +
+	"\x80\xe1\xcc\x7fy\xc0\xcf\xa2Z\xc6\x1a\x88\x9e\xb9\x01\xaa" +
+	"\xa6\x8c\xa4i/\xccd\xe9\x98\x8b\x9a\xf2\x96\x8d\x96\xc9" +
+	"\xb2\x8b\"J\xb18\x1d\x88s\x14\x8b\x16\xee\x85\x17\xa9" +
+	"\x87=\xbc\xb3\x0bVP1\x0c\xc4\xcd\xdb\x8a\xdc<\x15" +
+	"\xa2\xe1\x82\xe8Z\xfb(\x19\xf1I\xd7\x88\x9e\xb5O\x10" +
+	"\xa0\x1c\x17Q9\x15\xb2\xf6\x0b\xedaj.\x14\xa9y" +
+	"k\x98\x9a\x8bEj\xbe\xaa\xd8\x91|\xbd\xbc\xc7\xed\xf4" +
+	"\xa8\xd6\xact\x9a\xe5!j3?l\xfb2\xa6\x91\xcf" +
+	"\xb3\x8cO\xae\xb3\x86\xde\xbdX[\xcb\x003\xde\x19\xf4" +
+	"\x15t\xb7#^\xfc\xcd\x1b\xf9v\x00\x07V!\xc5\xcd" +
+	"\x0c\"\xcbT\x9c\x9bk\xb2\x05,+f\x0d\x8a\x8a\x89" +
+	"\xde9\xc9\x83pQI\x93\xb3\x08\xa9\xb2\xc4\xe5u$" +
+	"\x1f\x15\x06\xd5\xe1\xd8\x12FI\x0fTG\xe3\xe5\x00\x9d" +
+	"\x8d$n\xc2\xe0\xcc\xe4q\xd8\\\x02\x9e\xc5c\x93\xc7" +
+	"\xe3\xd2\x12\xf0\xac\xaesAu&.\x0d\x83\xa4\x14\x15" +
+	"]P\x9d\xcbA\xb5\x8d\xe4\x8b9\xa8J.\xa8.\xe4" +
+	"\xa0\xbd\x80\xe4\xcbH>Hl\xc0A\x00\xb2\xc2\xd5\\" +
+	"L\xf2\x15(\xa0\x937\x0d\xdbH\x1b\xd9P\xc49]" +
+	"\x8c\xbay\xae\xa3y\xc5\x12\xcb\x1b\xe9\x1e\xefWt\xad" +
+	"j_\xe2b\xe0\"p\xedd45k}^\xcf\x02" +
+	"\xfa\xf7\x06I[K\xaffA\x9f'\x04\xd7\xbe3\x94" +
+	"5\x9d>Q\xaf\xcc\xbb&\x08\x85Tk\xd0^\xba\x04" +
+	"K\xaa\xec\xd9\x17\x9b\x97\x03\xde:\x14\xc1\x935\x7f\xd2" +
+	"[\x87\xe6\xd0\xadC\xa92\x17\xc3\xbdx\xda\xc8\xb0\x01" +
+	"\xca\xf3\x8a\x1b\xdb~\xfa\x9c\xcd\xfd\xf59G\x04t\xf2" +
+	"\x92\x9d\x007\xa9\\_l\xfedm(k\xd9z\x0b" +
+	"\xb4\x85\x16\x98I\xc0s\xb5K\x8e\xe2y\xd5\xee\xf1\xdc" +
+	"\"\xdao\x16\xbfX\x9f\xbe\xbc\x8bW^o-\x8bS" +
+	"[\x96t\x0a\x19\xaa\xbdh\xa8u\x017+\x90,/" +
+	"\xa2r\x1b\x052\xba\x86ZOz\xda\"*\x1b\xc9P" +
+	"\x11\xd7P\xb7o\x08\x8a\xa3>7K\x85\xb2\x8e\x7f\x1b" +
+	"[dp\xb6\x96cF!\xb8\xbf\xa3\x8e\x96\x7f\x7f\xc7" +
+	"\xfb[V\x073!\xd9\xc9\xd2\x86\x9e\xa9\xe8\x1c\xb8\xa0" +
+	"\xb4D\xd5\xe2\xd4\xb4\xba\xd8=\x9e\xd0\xdf}\xa2Xy" +
+	"\x9f\x18\xea\x91\x17a\xd7\xbb\x84q\xaf\x16\xfb\xef]T" +
+	"tk=W\x0aE\xd3\x88 \x9aB\x8b\\\x8a\xc9\x14" +
+	"'\xbaT\xfa\xf2\xd6\xbbT\x91j\x02(\xff$\xa2r" +
+	"O\xa8H\xdd\xda\x1e\x14\xa9^\xf6\xdaF1\xf8u\x11" +
+	"\x95\x9d\xa1\xec\xb5\xa3\xb5X\xb8~\x87h\x89\xb5\xac\xc7" +
+	"0\x8d\x02\x88\xdd=>u\xcbj\x96mu\xda&$" +
+	"T=\x13JN]\xd9\x82\xd5\xc3\xfcnQ\x92\xe9\xd4" +
+	"\x14\xf4\xf3\x90\xdb\xef\x1f\xe0Fdv\xb1\xc9\xc9\xd6\xd9" +
+	"\xc0\xa3\xe7j?\xf3\xac\xe7|\xd8&\x88\xde\x88\xbe\xb3" +
+	"\xca\xb7\xf3\xc4s\x1b\x89w\x86\x13\xcf\x0e\x9e\x01\xee!" +
+	"\xf9wH.\xde\xe2f\x9e]\x98\x02\xe8\xdcI\xf2\x87" +
+	"\xc2\x99\xe7A\x9e\x19\xbeK\xf2G\xc3\x99g/\xcf0" +
+	"\x8f\x90\xfcq\x9eyT7\xf3\x1c\xc0[\x01:\x1f#" +
+	"\xf9\x93$\x8f\xa6\xdc\xccs\x88\xcf\xf3\x13\x92\x1f\xe7\x99" +
+	"Gt3\xcfQ\xae\xfe\x93$\x7f\x8eg\x9e\x98\x9by" +
+	"N\xa0\x09\xd0y\x9c\xe4\xa7H>8\xdd\x80\x83\xe9\xdf" +
+	"/\xd4\xc1\xee|\x9e\xe4\xaf\x92\xfcS5\x0d\xf8)\x00" +
+	"\xf9\x15\xbe\xafS$\x7f\x8d\xe4\xb5U\x0dX\x0b \x9f" +
+	"\xe1\xf2\x97I\xfe:\xc9c\xd5\x0d\x18\x03\x90\x7f\xcb\xf5" +
+	"\x7f\x8d\xe4\x7fD\xa1\"\x08\x89[\xaat?\x14\"\xf1" +
+	"\xc5\x84\x94\xb4l\x93\xa9\xfe\xc5\xa4\xa3\x91\xb1\x99\x9a\x83" +
+	"\xa8\x16\xb4\xfd\x1c\xa3x\xb5\x0e\xa2A\x15\x84\xff\xef\xdf" +
+	"b\x8d\xe0\xb6\x90\xb5\x1c \x0b\xdd\x8b,\xd4\xd3Z\x86" +
+	"A\\\xb7\xd5l\xa8\xabH\xd6O\xa9 \xa6W\xfb\xce" +
+	"\xa4\xa6K\xf9\x90\x96\xcbg\xb5\xb4fC\xa2C\xd5L" +
+	"\x0b\xabA\xc0jB\x0fC\xb75\xbd\xc0\xd0S\xd2w" +
+	"\xbf\x14\xeb\xd1\x024)\xcfm\xee\xcf\xb9:`e\x94" +
+	"z\x95\xe5\xac8\xdd\xb4\x96\xf3\xa0\xa5\x03\xf0\xa0\x96\x92" +
+	"j\xd1s\xc7\xa1\xd8\xee\xf1\xa3\xc9\x18\xf4\x87\xe4I|" +
+	"\x9e\x89^\xf5\x87n\x87H\x9e\x85\xad%\xbc\xc6\xbb{" +
+	"\x9e\x8b\xed%\xbc\xc6\xbb{^\x88\xa9\x12^\xe3\xf1 " +
+	"\x85\xcb;H~3\xf7\xc6\x88\xeb\x8d+\xe9\x9e\xa4s" +
+	"\x05\xc93\xdc\x1b\xd1\xf5F\x95G\xd3-$\xcf\xa2p" +
+	"\x89\x02\xb045\xf5\x15o0\x02\xfc\xf7\xff\xda\xe6\xe2" +
+	"\xffE\xb8OR\xb3\x16\xb0lf\xc0*\xd1\xa0{\x80" +
+	"\xa5\xcc\x86h\xe8\x0a\xdb!be-SM\x88RC" +
+	"\xcb\x93\xba\xfd\xad\x85\x16$g\xf1+\x87\xf2\x07\xbc\x8a" +
+	"\xea\xffo\"A\x0f\x7fy\xb4h\xf1Ka\xec\xad\xfd" +
+	"al*\x84\xa7\x1e\xa7\xd9\xd1\x1e\xe0\xa9\x14\x11\\\x90" +
+	"\xddE\xc9h\xbb\x88\xcaw\x85\xfe\xbb\xea<(\xa8\xf1" +
+	"\x02q5\x15\xfcg\x80\x87P\x0f3\xb5\xd2\xb2\xa0<" +
+	"\xc1\x96\xfc\x03\xe0\x12\xd7\x9d^w\xad\x9f\x1b\xc7&\x01" +
+	"\xbd\xbb\x98\xb2\x1a\xef\x7f\x06\x00\xf7n`\xf2"
 
 func RegisterSchema(reg *schemas.Registry) {
 	reg.Register(&schemas.Schema{
@@ -8171,6 +8367,7 @@ func RegisterSchema(reg *schemas.Registry) {
 			0xa8f9b64c3f3ec855,
 			0xa98271d94c9ebfa5,
 			0xad946661ade40a00,
+			0xae70486e17c7879d,
 			0xaeff68b51d1b4e5c,
 			0xb5a5ebb68b6df8dc,
 			0xba40c9cafa24b145,
@@ -8179,8 +8376,8 @@ func RegisterSchema(reg *schemas.Registry) {
 			0xbd91cf89b0c1be08,
 			0xbe6adc7aa773b8af,
 			0xbe7eaec6a1494e4b,
+			0xbfedf23617806432,
 			0xbffe222ba5a40fee,
-			0xc0078fadcd762186,
 			0xc0df948b98298fe4,
 			0xc1f1c2d7710435a7,
 			0xc4cf2399b5605c91,

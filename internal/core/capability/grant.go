@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// PermitWait is how long a revocation takes at most. No permit that a vat has lent outlasts it: see package narrow.
+const PermitWait = 14500 * time.Millisecond
+
 // A Link is the RelayConfig.Context of a relay for a grant or a saved reference. Every reference that passes such a relay, in
 // parameters or results, ends with the context, even without RelayConfig.Only.
 type Link interface {

@@ -47,9 +47,6 @@ func NeedConfirmation(ctx context.Context, wait func() error) {
 	}
 }
 
-// AwaitConfirmations waits for those of the method with ctx. It reports no error, because the method would take that for a failed write.
-func AwaitConfirmations(ctx context.Context) { _ = methodOf(ctx).awaitConfirmations() }
-
 func (c *methodContext) awaitConfirmations() error {
 	latest := c.unconfirmed.Load()
 	if latest == nil {

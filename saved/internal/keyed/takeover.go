@@ -4,11 +4,20 @@ import (
 	"context"
 	"sync"
 
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 )
+
+// Only stores of 40003adb ask this. Delete the file with the support for them.
+
+func init() {
+	capability.DeclareClass(stop.Background, storeapi.HostMethods(nil, nil), "settleTakeover")
+}
 
 // SettleTakeover implements storeapi.HostServer. It reports whether the calls from a reference store's old node have ended here.
 func (s *Service) SettleTakeover(ctx context.Context, name string) (isSettled bool, _ error) {

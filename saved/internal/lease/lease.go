@@ -38,13 +38,14 @@ type Lease struct {
 
 	servers syncutil.Counter // that are open, or being opened
 	isOver  atomic.Bool      // see Finish
+	permits permits
 }
 
 // New returns a lease of the entries in db, which lasts until its methods Lose and Finish are called. renewed is database.Membership.Confirm for
 // a slot, and otherwise nil.
 func New(db database.Database, renewed func(context.Context) error) *Lease {
 	lost, lose := context.WithCancelCause(context.Background())
-	l := &Lease{Database: db, Lost: lost, Lose: func() { lose(ErrElsewhere) }, renewed: renewed}
+	l := &Lease{Database: db, Lost: lost, Lose: func() { lose(ErrElsewhere) }, renewed: renewed, permits: newPermits()}
 	l.held, _ = db.(database.Held)
 	return l
 }
@@ -99,11 +100,15 @@ func (l *Lease) Finish() { l.isOver.Store(true) }
 const Patience = 10 * time.Second
 
 // GiveUp leaves the entries to the next node, after Finish. Until ctx is done, it waits for the end of all servers, so that the next node opens its
-// own ones only after that. hasCanceled says that some were still running.
-func (l *Lease) GiveUp(ctx context.Context, log *slog.Logger) (hasCanceled bool, _ error) {
+// own ones only after that. hasCanceled says that some were still running. endLinks then ends all use of links, and reports whether
+// their permits are back.
+func (l *Lease) GiveUp(ctx context.Context, log *slog.Logger, endLinks func() bool) (hasCanceled bool, _ error) {
 	hasCanceled = !l.servers.AwaitIdle(ctx)
 	if hasCanceled {
 		log.Warn("methods of saved objects still run, and are canceled")
+	}
+	if endLinks() {
+		l.endLending(ctx)
 	}
 	l.Lose() // Methods that still run may wait for a renewal of the slots, and a node that stops makes none.
 	return hasCanceled, l.Close()

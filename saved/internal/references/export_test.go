@@ -28,6 +28,7 @@ const (
 	Prefix         = diskkey.References
 	FormatEntry    = diskkey.StoreVersion
 	KeyEntry       = diskkey.StoreKey
+	PermitsEntry   = diskkey.Permits
 	RemovedObjects = diskkey.RemovedObjects
 	MaxExpired     = maxExpired
 )

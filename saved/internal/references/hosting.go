@@ -57,12 +57,7 @@ func (s *Store) retractClose() {
 // keepHolding takes the shared database again whenever it was lost, until ctx ends.
 func (s *Store) keepHolding(ctx context.Context) {
 	for ctx.Err() == nil {
-		l, t := s.database(), s.takeover.Load()
-		s.tasks.Go(func() {
-			ctx, end := lease.Bind(ctx, l.Lost)
-			defer end(nil)
-			s.settle(ctx, t)
-		})
+		l := s.database()
 		select {
 		case <-ctx.Done():
 			return
@@ -73,8 +68,7 @@ func (s *Store) keepHolding(ctx context.Context) {
 		if err := s.Node.Withdraw(ctx, s.name()); err != nil && ctx.Err() == nil {
 			s.Logger.Error("cannot withdraw the name of the saved references", "err", err)
 		}
-		s.inUse.endLinks(lease.ErrElsewhere) // before leave withdraws the name that the next node's takeover watches
-		_ = s.leave(l, lease.ErrElsewhere)   // The database is lost already, so an error says nothing new.
+		_ = s.leave(l, lease.ErrElsewhere) // The database is lost already, so an error says nothing new.
 		s.retryAndLog(ctx, "cannot take the saved references again", func() error {
 			held, err := s.Shared.Hold(ctx, string(s.Node.Vat().ID()))
 			if err != nil {
@@ -141,20 +135,15 @@ func (s *Store) leave(l *lease.Lease, why error) error {
 	l.Finish()
 	s.withdraw()
 	s.inUse.endAll(why)
-	until := time.Now().Add(lease.Patience)
-	// The next host can't revoke calls that wait at an object by key, or references that narrowed calls have returned.
-	s.inUse.endLinks(why)
-	defer s.inUse.endWhere(why, func(a *access) bool { return len(a.terms.Methods) > 0 })
-	ctx, cancel := context.WithDeadline(s.Node.Context(), until)
+	s.inUse.endLinks(why) // The next host can't revoke calls that wait at an object by key.
+	ctx, cancel := context.WithTimeout(context.Background(), lease.Patience)
 	defer cancel()
-	ended := s.inUse.endedRelays(s.inUse.endedWhere(func(link.Digest, lineage) bool { return true }))
-	for _, relay := range ended {
-		relay.IgnoreOrphans()
-	}
-	_ = awaitCanceled(ctx, ended) // A host that doesn't answer cancels the calls when it loses its session.
-	ctx, cancel = context.WithDeadline(context.Background(), until)
-	defer cancel()
-	hasCanceled, err := l.GiveUp(ctx, s.Logger)
+	hasCanceled, err := l.GiveUp(ctx, s.Logger, func() bool {
+		s.inUse.endWhere(why, func(*access) bool { return true })
+		ctx, cancel := context.WithTimeout(ctx, lease.ReturnTime)
+		defer cancel()
+		return awaitCanceled(ctx, s.inUse.endedRelays(s.inUse.endedWhere(func(link.Digest, lineage) bool { return true }))) == nil
+	})
 	if hasCanceled {
 		return errors.Join(lease.ErrCanceled, err)
 	}

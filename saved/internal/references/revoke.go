@@ -36,12 +36,12 @@ func (s *Store) revokeAndWait(ctx context.Context, d link.Digest) error {
 		earlier = func() []link.Digest { return append(s.inUse.endedUnder(r.root(), revokedWith(d)), d) }
 	}
 	digests := []link.Digest{d}
-	return s.revokeAndWaitAt(ctx, s.linkedKinds(ctx, digests), digests, earlier)
+	return s.revokeAndWaitAt(ctx, digests, earlier)
 }
 
 // awaitRevoked is like revokeAndWait, for a reference that is already gone: the caller may be repeating a revocation.
 func (s *Store) awaitRevoked(ctx context.Context, prefix link.Digest) error {
-	return s.revokeAndWaitAt(ctx, anyKind, nil, func() []link.Digest { return s.inUse.endedWhere(revokedWith(prefix)) })
+	return s.revokeAndWaitAt(ctx, nil, func() []link.Digest { return s.inUse.endedWhere(revokedWith(prefix)) })
 }
 
 // revokedWith matches the reference whose digest has a prefix, and those derived from it. It also matches all references that were
@@ -52,9 +52,9 @@ func revokedWith(prefix link.Digest) endedFilter {
 	}
 }
 
-// revokeAndWaitAt is like revokeAndWait. isLinked matches the kinds of durable objects that the references may lead to. It also waits for
-// the already ended references that earlier returns. Waiting for all would let one lost call delay unrelated callers for minutes.
-func (s *Store) revokeAndWaitAt(ctx context.Context, isLinked func(kind string) bool, digests []link.Digest, earlier func() []link.Digest) error {
+// revokeAndWaitAt is like revokeAndWait. It also waits for
+// the already ended references that earlier returns. Waiting for all would let one lost call delay unrelated callers.
+func (s *Store) revokeAndWaitAt(ctx context.Context, digests []link.Digest, earlier func() []link.Digest) error {
 	ended, err := s.revoke(ctx, link.ErrRevoked, digests...)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (s *Store) revokeAndWaitAt(ctx context.Context, isLinked func(kind string) 
 	if err := awaitCanceled(ctx, s.inUse.endedRelays(ended)); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
-	if err := s.awaitSettled(ctx, isLinked); err != nil {
+	if err := s.database().AwaitInherited(ctx); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
 	return nil

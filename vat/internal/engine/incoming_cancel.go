@@ -54,5 +54,5 @@ func CanceledSubscriptions() uint64 { return canceledSubscriptions.Load() }
 // may forward the call, so the calls that it makes with ctx begin, too. A call begins this way unless its reference is revoked.
 func IsForgotten(ctx context.Context) bool {
 	m := IncomingOf(ctx)
-	return m != nil && m.isForgotten.Load() && (m.bound == nil || m.bound.Err() == nil)
+	return m != nil && m.isForgotten.Load() && (m.bound == nil || m.bound.Err() == nil) && m.unpermitted() == nil
 }

@@ -17,43 +17,48 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// This file sends and dispatches the calls between parents and hosts. All of it runs in turns.
+// This file sends and dispatches the calls for permits and branches. All of it runs in turns.
 
-// The ordinals of the methods for branches in vatnet.Narrowing.
+// The ordinals of the methods for permits and branches in vatnet.Narrowing.
 const (
 	gateMethod uint16 = iota + 2
 	adoptMethod
-	revokeBranchMethod
+	withdrawMethod
 	renewMethod
 	finishMethod
 	revokeParentMethod
+	closingMethod
 )
 
 func init() {
 	for _, m := range []uint16{gateMethod, adoptMethod} { // A stop serves the calls that are pipelined on these.
 		stop.Declare(stop.Incidental, vatnet.Narrowing_TypeID, m)
 	}
-	for _, m := range []uint16{revokeBranchMethod, renewMethod, finishMethod, revokeParentMethod} {
+	for _, m := range []uint16{withdrawMethod, renewMethod, finishMethod, revokeParentMethod, closingMethod} {
 		stop.Declare(stop.Background, vatnet.Narrowing_TypeID, m)
 	}
 }
 
-// dispatchBranch runs a method for branches.
-func (t *Table) dispatchBranch(c *session.Call, p capnp.Struct) error {
-	switch h := t.hosts[c.From]; {
-	case c.Method.Ordinal == gateMethod:
-		return t.answerGate(c, vatnet.Narrowing_gate_Params(p))
-	case c.Method.Ordinal == revokeBranchMethod:
-		t.answerRevokeBranch(c, vatnet.Narrowing_revokeBranch_Params(p))
-		return nil
-	case c.Method.Ordinal == finishMethod:
-		return t.answerFinish(c)
-	case c.Method.Ordinal == renewMethod && h != nil:
-		return h.answerRenew(c, vatnet.Narrowing_renew_Params(p))
-	case c.Method.Ordinal == adoptMethod && h != nil:
-		return h.answerAdopt(c, vatnet.Narrowing_adopt_Params(p))
-	case c.Method.Ordinal == revokeParentMethod && h != nil:
-		return h.answerRevokeParent(c, vatnet.Narrowing_revokeParent_Params(p))
+// dispatch runs a method for permits or branches.
+func (p *peer) dispatch(c *session.Call, params capnp.Struct) error {
+	if p.table.isClosing { // It has forgotten the permits that it has lent on.
+		return session.ErrShutdown
+	}
+	switch c.Method.Ordinal {
+	case gateMethod:
+		return p.answerGate(c, vatnet.Narrowing_gate_Params(params))
+	case adoptMethod:
+		return p.answerAdopt(c, vatnet.Narrowing_adopt_Params(params))
+	case withdrawMethod:
+		return p.answerWithdraw(c, vatnet.Narrowing_withdraw_Params(params))
+	case renewMethod:
+		return p.answerRenew(c, vatnet.Narrowing_renew_Params(params))
+	case finishMethod:
+		return p.answerFinish(c)
+	case revokeParentMethod:
+		return p.answerRevokeParent(c, vatnet.Narrowing_revokeParent_Params(params))
+	case closingMethod:
+		return p.answerClosing(c, vatnet.Narrowing_closing_Params(params))
 	}
 	return capnp.Unimplemented("unimplemented")
 }

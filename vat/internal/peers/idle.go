@@ -12,7 +12,7 @@ import (
 // become idle, or is used again.
 func (p *peer) updateIdle() {
 	switch {
-	case !p.session.IsUnused(), p.session.HasBranches():
+	case !p.session.IsUnused(), p.session.HasPermits():
 		p.stopIdle()
 		return
 	case p.conn == nil || p.session.Err() != nil:
@@ -47,7 +47,7 @@ func (p *peer) stopIdle() {
 // endIdle ends a session that was not used for Limits.Idle. Later calls of local code make a new
 // session. If the peer has sent messages meanwhile, it sends them again in a new session.
 func (p *peer) endIdle() {
-	if !p.session.IsUnused() || p.session.HasBranches() {
+	if !p.session.IsUnused() || p.session.HasPermits() {
 		return
 	}
 	p.all.cfg.Core.Exceed("Idle")

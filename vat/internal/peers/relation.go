@@ -4,9 +4,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vatwork/vatwork/internal/base/clientmark"
-	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -17,8 +17,7 @@ func (p *peer) locate(c transport.Conn, listed []string) {
 	near := slices.DeleteFunc(slices.Clone(announced), func(a string) bool { return !isNear(a) })
 	p.isNear = isNear(c.RemoteAddr())
 	p.session.SetRemoteAddr(tcpAddr(c.RemoteAddr()))
-	p.session.SetEpoch(c.Peer().Epoch)
-	p.session.SetBranching((c.Peer().Features & c.Local().Features).Has(1 << vatnet.Feature_branches))
+	p.session.Clock = session.PeerClock{Stamp: c.Peer().Clock(), At: time.Now()}
 	p.session.Locate(listed, slices.DeleteFunc(announced, isNear), near, p.isNear)
 	if len(listed) > 0 || transport.VatID(p.id).IsTwoParty() || !isClient(c.Local().Addrs()) {
 		return

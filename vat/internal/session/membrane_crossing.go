@@ -65,7 +65,7 @@ func (m *Membrane) cross(call *Call, dest graph.Destination, isCallback bool) {
 		c.isAwaited, c.began = true, m.now()
 	}
 	c.call = Call{
-		Method: call.Method, Content: call.Content, Size: call.Size, Caps: call.Caps, Results: &c.inner, Caller: call.Caller,
+		Method: call.Method, Content: call.Content, Size: call.Size, Caps: call.Caps, Results: &c.inner, Caller: m.permit(call, isCallback),
 		MayLead: call.MayLead, Relays: call.Relays + 1, Slot: call.Slot, Route: call.Route, From: call.From, Owner: call.Owner,
 	}
 	call.Content, call.Caps, call.Owner = nil, nil, nil
@@ -117,12 +117,6 @@ func (c *crossing) returned() {
 		c.inner.Release()
 		return
 	}
-	if c.inner.failure != nil && c.inner.hasRevokedDelegate() {
-		c.track()
-	}
-	if c.isOrphaned() {
-		c.membrane.AwaitOrphans(c.inner.failure)
-	}
 	c.outer.take(&c.inner)
 	c.outer = nil // The results keep c in memory, and must not keep the crossings in front of it.
 }
@@ -155,7 +149,6 @@ func (c *crossing) cut(err error) {
 		next.cut(err)
 		return
 	}
-	c.track()
 	c.cause, inner.mustBegin = err, false
 	inner.call.cancel()
 	inner.Fail(exception(err).AfterRun())

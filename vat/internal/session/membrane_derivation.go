@@ -39,7 +39,7 @@ func (m *Membrane) mayBranch(dest graph.Destination, from *Session) bool {
 	if m.Branches == nil || m.err != nil || from != nil && !from.has(Handoff) {
 		return false
 	}
-	if m.IsBranch {
+	if m.Parent != nil {
 		return m.mayLeave(dest)
 	}
 	switch last := graph.End(dest).(type) {
@@ -58,18 +58,17 @@ type RelayHost interface {
 }
 
 // mayLeave reports whether the calls on dest may continue in another vat, also behind a relay or another membrane's gate. A branch doesn't
-// check those, because its lease can't keep them from beginning there. The same goes for a membrane that Rebinds them.
+// check those, because they would then depend on one more vat.
 func (m *Membrane) mayLeave(dest graph.Destination) bool {
 	if g, ok := graph.End(dest).(*gate); ok && g.membrane == m {
 		return false
 	}
-	isRebound := false
-	switch last := Behind(dest, func(crossed *Membrane) { isRebound = isRebound || crossed.Rebinds }).(type) {
+	switch last := Behind(dest, nil).(type) {
 	case *remote, *graph.Reference:
 		return true
 	case *Object:
 		relay, ok := last.Host.(RelayHost)
-		return isRebound || ok && !relay.StaysHere()
+		return ok && !relay.StaysHere()
 	}
 	return false
 }
@@ -151,7 +150,7 @@ func (d *derivation) unsettled() *graph.Reference {
 	}
 	at := promise.Via().(*remote)
 	isAccept := at.q != nil && at.q.openAccept != nil // The host may refuse it.
-	if d.membrane.IsBranch || at.s.takesBranches() && (isAccept || d.returner != nil) {
+	if d.membrane.Parent != nil || at.s.takesBranches() && (isAccept || d.returner != nil) {
 		return promise
 	}
 	return nil
@@ -163,7 +162,7 @@ func (d *derivation) place() graph.Destination {
 	r, isSettled := graph.End(d.target).(*remote)
 	isDirect := !isSettled || r.stopped == nil && r.failed == nil
 	isElsewhere := host != nil && host != d.returner && isDirect && host.takesBranches()
-	if m.IsBranch {
+	if m.Parent != nil {
 		isElsewhere = m.mayLeave(d.target)
 	}
 	if isElsewhere && m.err == nil {

@@ -44,6 +44,9 @@ func (x *coder) caller(m *rpc.Message) {
 	if c.Account != 0 || c.IsUncredited || !x.writes {
 		x.account(o, c)
 	}
+	if c.Permit != nil || !x.writes {
+		x.permit(o, &c.Permit)
+	}
 	size := 0
 	each(x, o, 0, &c.Metadata, layout{}, 2*rpc.MaxMetadataPairs, "texts of metadata", func(o object, text *string) {
 		x.text(o, 0, text)
@@ -69,6 +72,8 @@ func (x *coder) caller(m *rpc.Message) {
 // callerWords returns the smallest data section that has the fields of c.
 func callerWords(c *rpc.CallContext) int {
 	switch {
+	case c.Permit != nil:
+		return 7
 	case c.Behind != 0:
 		return 5
 	case c.Account != 0 || c.IsUncredited:
@@ -110,6 +115,19 @@ func (x *coder) token(o object, token **rpc.Token) {
 	x.bool(o, 98, &isCallback, false)
 	if d := time.Duration(left); !x.writes && d > 0 {
 		*token = &rpc.Token{Expires: x.now().Add(d), IsIncidental: isIncidental, IsCallback: isCallback}
+	}
+}
+
+// permit reads or writes the permit in a CallContext.
+func (x *coder) permit(o object, permit **rpc.Permit) {
+	var id, end uint64
+	if p := *permit; p != nil {
+		id, end = p.ID, uint64(p.End)
+	}
+	x.uint64(o, 40, &id)
+	x.uint64(o, 48, &end)
+	if !x.writes && id != 0 {
+		*permit = &rpc.Permit{ID: id, End: time.Duration(end)}
 	}
 }
 

@@ -42,6 +42,7 @@ func TestNarrowRandom(t *testing.T) {
 					}
 					runtime.GC() // The vaults leave their references to the collector. Their vats release them in the next turn.
 					synctest.Wait()
+					time.Sleep(time.Second) // A loan holds its guard until the next renewal.
 				}
 			})
 		})
