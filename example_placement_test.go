@@ -33,7 +33,7 @@ type placer struct {
 
 func (p *placer) open(ctx context.Context, name string) (gameapi.Match, error) {
 	arenas, err := vatwork.Members[gameapi.Arena](ctx, p.node, "arena")
-	if err != nil {
+	if len(arenas) == 0 { // A partial list comes with an error, but will do.
 		return gameapi.Match{}, err
 	}
 	best := slices.MinFunc(arenas, func(a, b names.Member[gameapi.Arena]) int { return p.running[a.HolderName] - p.running[b.HolderName] })

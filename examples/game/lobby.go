@@ -21,7 +21,7 @@ func (l *lobby) Match(ctx context.Context, name string) (gameapi.Match, error) {
 		return m, nil
 	}
 	arenas, err := vatwork.Members[gameapi.Arena](ctx, l.node, "arena")
-	if err != nil {
+	if len(arenas) == 0 { // A partial list comes with an error, but will do.
 		return gameapi.Match{}, err
 	}
 	m := arenas[l.opened%len(arenas)].Object.Open(ctx, name)

@@ -39,7 +39,7 @@ func (j *job) Output(ctx context.Context) (jobapi.Output, error) {
 		return jobapi.Output{}, errors.New("the job has not started")
 	}
 	workers, err := vatwork.Members[jobapi.Worker](ctx, saved.Node(ctx), "worker")
-	if err != nil {
+	if len(workers) == 0 { // A partial list comes with an error, but will do.
 		return jobapi.Output{}, err
 	}
 	worker := workers[rand.IntN(len(workers))]

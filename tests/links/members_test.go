@@ -19,12 +19,12 @@ func TestSkippedMemberIsLogged(t *testing.T) {
 		time.Sleep(time.Second)
 		list := func(want int) {
 			t.Helper()
-			members := must(vatwork.Members[Job](w.ctx, alice, "jobs"))
+			members, err := vatwork.Members[Job](w.ctx, alice, "jobs")
 			for _, m := range members {
 				m.Object.Release()
 			}
-			if len(members) != want {
-				t.Fatalf("got %d members, want %d", len(members), want)
+			if len(members) != want || (err == nil) != (want == 2) {
+				t.Fatalf("got %d members and the error %v, want %d, and an error unless that is all", len(members), err, want)
 			}
 		}
 		list(2)

@@ -85,7 +85,7 @@ func TestListPages(t *testing.T) {
 	d := tc.at("x", "a")
 	directory, release := d.borrow()
 	defer release()
-	if entries, more, err := directory.List(t.Context(), ""); err != nil || len(entries) != MaxPage || !more {
+	if entries, more, _, err := directory.List(t.Context(), ""); err != nil || len(entries) != MaxPage || !more {
 		t.Errorf("the first page has %d entries, %v, more: %v; want %d and more", len(entries), err, more, MaxPage)
 	}
 	all, err := List(t.Context(), d)

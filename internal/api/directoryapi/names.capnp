@@ -35,10 +35,11 @@ interface Directory {
   describe @2 (name :Text) -> (entry :Entry);
   # Returns the entry of a name. Its state is absent if there is no such name.
 
-  list @3 (after :Text) -> (entries :List(Entry), more :Bool);
+  list @3 (after :Text) -> (entries :List(Entry), more :Bool, unheard :List(Text));
   # Returns names of all nodes in order, beginning with the first one greater than after. If there are more, another call
   # with the last of these names returns them. A group has an entry for each node that holds its
   # name, and all of them are in one answer. Names whose host is gone are listed for a while.
+  # unheard names the live members that haven't told this node all their names, although it has asked them.
 
   watch @4 (name :Text, watcher :Watcher, turn :UInt16, moreTurns :UInt8) -> (watch :Watch);
   # Calls watcher with the entry of name, now and after each change. turn is as in lookup. Ends when the watch is released, or a call of the
