@@ -26,6 +26,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/nodefixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
@@ -171,7 +172,7 @@ func TestAllow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer v.Close()
+		defer kernel.Of(v).Abort()
 		d := names.Directory(v.Bootstrap(t.Context(), n.key.ID(), n.network.Addrs()...))
 		defer d.Release()
 		g, err := names.Lookup[greeting.Greeter](t.Context(), d, "greeter")

@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // greetFunc is a Greeter.
@@ -38,7 +39,7 @@ func outsideVat(t *testing.T, offer capnp.Client) *vat.Vat {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { v.Close() })
+	t.Cleanup(func() { kernel.Of(v).Abort() })
 	return v
 }
 

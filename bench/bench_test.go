@@ -12,6 +12,7 @@ import (
 	api "github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 const frameBytes = 128 // a small call on the wire
@@ -100,7 +101,7 @@ func TestObjectMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer v.Close()
+	defer kernel.Of(v).Abort()
 	for _, kind := range kinds {
 		most, isLimited := map[*systems.System]int{systems.VatworkActors: 1400, systems.VatworkCapnpGo: 1800}[kind.System]
 		if !isLimited {

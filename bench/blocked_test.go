@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/bench/wire"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // asBlocker is the environment variable that makes the test binary host blockers. Its value is "sleeps" or "computes".
@@ -47,7 +48,7 @@ func serveBlockers(x blocker) error {
 	}
 	fmt.Println(v.ID(), v.Addrs()[0])
 	_, err = io.Copy(io.Discard, os.Stdin)
-	return errors.Join(err, v.Close())
+	return errors.Join(err, kernel.Of(v).Abort())
 }
 
 // BenchmarkBesideBlocked measures a call while another object's method takes 40 ms on the goroutine that reads their connection,

@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // greeter implements greeting.Greeter. It returns the given name.
@@ -47,7 +48,7 @@ func startPlain(t testing.TB, name string, cfg vat.Config) *vat.Vat {
 		t.Fatal(errors.Join(err, network.Close()))
 	}
 	t.Cleanup(func() {
-		if err := v.Close(); err != nil {
+		if err := kernel.Of(v).Abort(); err != nil {
 			t.Error(err)
 		}
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/townapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -266,7 +267,7 @@ func TestStranger(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer stranger.Close()
+		defer kernel.Of(stranger).Abort()
 		at := alice.member.Addresses(tc.keys["alice"].ID())
 		bootstrap := func() error {
 			d := names.Directory(stranger.Bootstrap(t.Context(), tc.keys["alice"].ID(), at...))

@@ -19,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/townapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -134,7 +135,7 @@ func (n *testNode) publish(ctx context.Context) error {
 // close ends a node without Leave.
 func (n *testNode) close() error {
 	n.registry.Close()
-	return errors.Join(n.vat.Close(), n.member.Close())
+	return errors.Join(kernel.Of(n.vat).Abort(), n.member.Close())
 }
 
 // directory returns the directory of names of the member called by. The caller must release it.

@@ -197,7 +197,7 @@ func (c *Cluster) Kill(n *vatwork.Node) {
 
 // dismantle frees the resources of a crashed node.
 func (p *process) dismantle() error {
-	err := errors.Join(p.node.Member().Close(), p.node.Vat().Close())
+	err := errors.Join(p.node.Member().Close(), kernel.Of(p.node.Vat()).Abort())
 	p.machine.Reclaim()
 	_ = p.node.Close() // frees the data directory, and fails because it cannot say goodbye
 	return err

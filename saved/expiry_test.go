@@ -65,9 +65,9 @@ func (x *kiosk) start() {
 		return vat.Bootstrap[storeapi.Host](ctx, client, host.ID()), nil
 	})
 	x.stop = func() {
-		client.Close()
+		kernel.Of(client).Abort()
 		_ = leave()
-		host.Close()
+		kernel.Of(host).Abort()
 	}
 }
 

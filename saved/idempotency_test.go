@@ -21,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -100,10 +101,10 @@ func onStage(t *testing.T, o ServeOptions, features transport.Features, f func(*
 			leave = service.Leave
 			return storeapi.NewHost(service), err
 		})
-		defer host.Close()
+		defer kernel.Of(host).Abort()
 		defer leave()
 		client := s.newVat("client", 0, nil)
-		defer client.Close()
+		defer kernel.Of(client).Abort()
 		s.guide = NewGuide(client, func(ctx context.Context, _ string) (storeapi.Host, error) {
 			return vat.Bootstrap[storeapi.Host](ctx, client, host.ID()), nil
 		})

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/postgres"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // TestFewerKinds adds a node that serves only one of the two kinds. It stands by, and takes over when the other node
@@ -32,7 +33,7 @@ func TestFewerKinds(t *testing.T) {
 			o := saved.ServeOptions{Shared: postgres.New(n.pool, postgres.Options{Logger: quiet}), Logger: quiet}
 			var err error
 			if n.service, err = saved.StartAt(t.Context(), n.vat, func() []string { return nil }, nil, o, kinds...); err != nil {
-				n.vat.Close()
+				kernel.Of(n.vat).Abort()
 				n.pool.Close()
 			}
 			return n, err

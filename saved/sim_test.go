@@ -272,7 +272,7 @@ func (s *sim) any() *simNode { return s.nodes[s.rand.IntN(len(s.nodes))] }
 // stop lets a node leave. If it cannot reach the database, others have to wait for its slots.
 func (n *simNode) stop() {
 	_ = n.service.Leave()
-	n.vat.Close()
+	kernel.Of(n.vat).Abort()
 	n.pool.Close()
 }
 
@@ -281,7 +281,7 @@ func (s *sim) kill(n *simNode) {
 	n.link.Kill()
 	n.sockets.Kill(false)
 	s.ending.Go(func() { // Close waits for peers that never answer.
-		n.vat.Close()
+		kernel.Of(n.vat).Abort()
 		n.stop()
 	})
 }
@@ -329,7 +329,7 @@ func (s *sim) run() {
 	case <-answered:
 	case <-time.After(10 * time.Minute):
 		s.Error("a call has no answer after ten minutes")
-		s.client.Close()
+		kernel.Of(s.client).Abort()
 	}
 	<-answered
 	s.awaitWoken()
@@ -340,7 +340,7 @@ func (s *sim) run() {
 
 // end stops all vats.
 func (s *sim) end() {
-	s.client.Close()
+	kernel.Of(s.client).Abort()
 	for _, n := range s.nodes {
 		s.ending.Go(n.stop)
 	}

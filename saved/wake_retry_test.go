@@ -125,7 +125,7 @@ func (w *workers) serve(t *testing.T, db Database) (at func(key string) chat.Roo
 		return vat.FromClient[storeapi.Host](v, vat.ToClient(v, storeapi.NewHost(s))), nil
 	})
 	return func(key string) chat.Room { return chat.Room{Ref: guide.At("worker", key)} }, d, func() {
-		v.Close()
+		kernel.Of(v).Abort()
 		_ = s.Leave()
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/all/parts"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A receipt is the type that capnpc-go generates for the struct Receipt of all.capnp.
@@ -30,7 +31,7 @@ func TestConvertStructs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer v.Close()
+	defer kernel.Of(v).Abort()
 
 	x := all.Receipt{Number: 7, Lamp: parts.NewLamp(bright{})}
 	msg, seg := capnp.NewSingleSegmentMessage(nil)

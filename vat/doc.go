@@ -42,7 +42,7 @@
 //
 // References can be copied, stored and passed freely. The garbage collector releases them. Release invalidates all
 // copies immediately, and the host is notified within milliseconds. When an object's last reference in any vat is
-// released or lost, its Shutdown() method is called, if it has one.
+// released or lost, its Shutdown method is called, if it has one: see [SpawnActor].
 //
 // A call that returns a reference doesn't block. Calls on that reference are pipelined, and fail if the first call
 // fails. Resolve waits for the reference to resolve. The first call is canceled if its context is done before then, so
@@ -155,8 +155,8 @@
 // All methods of a Vat are safe for concurrent use, including from objects. Objects' methods may block, but Config.Tap,
 // Config.OfferFor and the Directory must not block or call the vat.
 //
-// A panic in a method fails the call and is logged with its stack trace. [Vat.Shutdown] drains calls in flight and
-// waits for the actors to shut down. [Vat.Close] aborts the calls, and waits only for the vat's own goroutines.
+// A panic in a method fails the call and is logged with its stack trace. [Vat.Close] and [Vat.Shutdown] finish the
+// calls in flight, and wait for the actors to shut down. Shutdown with a canceled context aborts them.
 //
 // # Code from capnpc-go
 //

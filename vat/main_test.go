@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 func TestMain(m *testing.M) {
@@ -36,7 +37,7 @@ func startVat(t *testing.T, memory *transport.Memory, name string, cfg vat.Confi
 		if !v.Tables().Empty() {
 			t.Errorf("%s holds %+v in the end", name, v.Tables())
 		}
-		if err := v.Close(); err != nil {
+		if err := kernel.Of(v).Abort(); err != nil {
 			t.Error(err)
 		}
 		time.Sleep(time.Second) // protoactor counts dead letters by the clock

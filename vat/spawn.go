@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
@@ -81,8 +80,12 @@ func (v *Vat) spawnIn() (*Vat, *host.Scope) { return v, nil }
 // returns the reference, and doesn't keep it, should use [Give].
 //
 // When an instance stops, its running methods' contexts are canceled. Once they have returned, its children stop,
-// newest first, and then its Shutdown() method runs, if it has one. Only then does the next instance start, or does
+// newest first, and then its Shutdown method runs, if it has one. Only then does the next instance start, or does
 // [Watch] report the stop.
+//
+// Shutdown may take a context, and may return an error, which is logged and which Close reports. The context ends at the
+// deadline of the vat's stop, or else after the policy's StopTimeout. If the actor's interface has a method shutdown, that is
+// an ordinary method, which only callers call.
 func SpawnActor[C ref.Kind, S any, M ref.MethodKind](parent Parent, methods func([]M, S) []M,
 	construct func(ctx context.Context, self Actor) (S, error), opts ...SpawnOption) (x C, err error) {
 	if construct == nil {
@@ -174,10 +177,10 @@ func (p *producer[S, M]) instance() (all []ref.Method, shutdown func()) {
 			return nil, nil
 		}
 	}
-	if d, ok := any(s).(server.Shutdowner); ok {
-		shutdown = machine.Hook(p.vat.log, d, d.Shutdown)
-	}
 	all = gocapnp.MethodsOf(p.vat.k.Local, s, p.methods(nil, s))
+	if f, h := host.ShutdownOf(s, all), p.host; f != nil {
+		shutdown = machine.Hook(p.vat.log, s, func() { h.CallShutdown(f) })
+	}
 	p.vat.k.Local.Meter.Expect(all)
 	return all, shutdown
 }
@@ -300,5 +303,5 @@ func (o *owner) Escalated(err error) {
 		o.vat.failure = err
 	}
 	o.vat.mu.Unlock()
-	go o.vat.Close()
+	go o.vat.k.Abort()
 }

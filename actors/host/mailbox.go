@@ -50,6 +50,8 @@ type vatQueue interface {
 	BeginCleanup() (end func(overdue <-chan struct{}))
 	// AsShutdown calls a Shutdown method, so that the vat can attribute the calls that it makes.
 	AsShutdown(shutdown func())
+	// CallShutdown gives a Shutdown method its context, which ends after limit unless the vat's stop has a deadline, and reports its error.
+	CallShutdown(shutdown Shutdown, limit time.Duration)
 	// ShutdownPanicked says that a Shutdown method has panicked, so that a graceful stop can report it.
 	ShutdownPanicked()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/vatwork/vatwork/bench/wire"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -25,7 +26,7 @@ func (w *world) start(offer func(*vat.Vat) (ref.Object, error)) *vat.Vat {
 
 func (w *world) close() (err error) {
 	for _, v := range w.vats {
-		err = errors.Join(err, v.Close())
+		err = errors.Join(err, kernel.Of(v).Abort())
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/bench/systems"
 	"github.com/vatwork/vatwork/bench/wire"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // small is what a small call carries in each direction.
@@ -125,6 +126,6 @@ func setUpLocal(_ context.Context, s *benchRun) {
 func (s *benchRun) localObjects() []systems.LocalObject {
 	v, kinds, err := systems.NewLocalObjects()
 	check(err)
-	s.atEnd(v.Close)
+	s.atEnd(kernel.Of(v).Abort)
 	return kinds
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/bench/wire"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -92,7 +93,7 @@ func (s vatwork) serve(t Transport, host string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Server{addr, v.Close}, nil
+	return &Server{addr, kernel.Of(v).Abort}, nil
 }
 
 func (s vatwork) dial(ctx context.Context, t Transport, addr string) (Caller, error) {
@@ -101,9 +102,9 @@ func (s vatwork) dial(ctx context.Context, t Transport, addr string) (Caller, er
 		return nil, err
 	}
 	if s.isCapnpGo {
-		return greet(ctx, client{bootstrap[capnp.Client](ctx, v, addr), v.Close})
+		return greet(ctx, client{bootstrap[capnp.Client](ctx, v, addr), kernel.Of(v).Abort})
 	}
-	o := object{bootstrap[wire.Peer](ctx, v, addr), v.Close}
+	o := object{bootstrap[wire.Peer](ctx, v, addr), kernel.Of(v).Abort}
 	if s.isInPlace {
 		return greet(ctx, inPlace{o})
 	}

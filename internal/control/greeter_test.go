@@ -6,6 +6,7 @@ import (
 	released "github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // TestGreeter calls the greeter through its own interface, and through the interface that released
@@ -19,7 +20,7 @@ func TestGreeter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer v.Close()
+	defer kernel.Of(v).Abort()
 	g, err := spawnGreeter(v, "alice")
 	if err != nil {
 		t.Fatal(err)

@@ -171,7 +171,7 @@ func dialOnce(ctx context.Context, folder string) (*Connection, error) {
 	kernel.Of(v).IsMember = true
 	node, err := v.AttachTwoParty(conn)
 	if err != nil {
-		return nil, errors.Join(err, v.Close())
+		return nil, errors.Join(err, kernel.Of(v).Abort())
 	}
 	c := &Connection{vat.FromClient[Control](v, node), v}
 	// A node opens its socket before it is ready. The first answer shows that it is ready.
@@ -202,5 +202,5 @@ func NewVat(cfg vat.Config) (v *vat.Vat, err error) {
 // Close ends the connection.
 func (c *Connection) Close() error {
 	c.Control.Release()
-	return c.Vat.Close()
+	return kernel.Of(c.Vat).Abort()
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 
@@ -70,11 +71,11 @@ func TestTraceEndsWithConnection(t *testing.T) {
 		commands := watchedCommands{&Commands{Member: new(membership.Membership), IsInternal: func(capnp.Method) bool { return true }}, make(chan bool, 1)}
 		node, err := newMemoryVat("node", vat.Config{Offer: NewControl(commands)})
 		fixture.Check(t, err)
-		defer node.Close()
+		defer kernel.Of(node).Abort()
 		commands.Vat = node
 		command, err := newMemoryVat("command", vat.Config{})
 		fixture.Check(t, err)
-		defer command.Close()
+		defer kernel.Of(command).Abort()
 		ours, theirs := net.Pipe()
 		fixture.Must(node.AttachTwoParty(theirs)).Release()
 		control := vat.FromClient[Control](command, fixture.Must(command.AttachTwoParty(ours)))

@@ -19,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // TestHostsStream sends a stream over TLS between two namespaces, and logs its throughput beside that of plain TCP, and
@@ -66,7 +67,7 @@ func startVat(t *testing.T, listen string, key *transport.Identity, cfg vat.Conf
 	require(t, err)
 	v, err := vat.New(cfg)
 	require(t, err)
-	t.Cleanup(func() { v.Close() })
+	t.Cleanup(func() { kernel.Of(v).Abort() })
 	return v
 }
 

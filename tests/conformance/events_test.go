@@ -8,6 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 const (
@@ -62,7 +63,7 @@ func (w *world) happen() {
 		w.stop(names...)
 	case crash:
 		if w.hasWorker() {
-			w.must(w.run("host").worker.Vat().Close())
+			w.must(kernel.Of(w.run("host").worker.Vat()).Abort())
 		} else {
 			w.sim.Kill(w.sim.Node("host"))
 		}

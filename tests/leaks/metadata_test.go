@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/telemetry"
 )
 
@@ -215,7 +216,7 @@ func TestGuestCannotVouch(t *testing.T) {
 		accomplice := must(vat.New(vat.Config{
 			Network: must(transport.ListenTLS(":0", key, transport.Config{Logger: r.node.Logger()})), Offer: NewDesk(seen.desk()),
 		}))
-		defer accomplice.Close()
+		defer kernel.Of(accomplice).Abort()
 		ofGuest, guest := r.dial(t, sim, "listening guest", "guest")
 		bait := vat.Bootstrap[Desk](t.Context(), guest, accomplice.ID(), accomplice.Addrs()...)
 		check(t, bait.Resolve(t.Context()))

@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 var megabyte = make([]byte, 1<<20)
@@ -129,7 +130,7 @@ func TestRestartedWorkerIsDirect(t *testing.T) {
 					defer user.pick(x).Release()
 				}
 				w.Partition("x")
-				_ = x.Vat().Close()
+				_ = kernel.Of(x.Vat()).Abort()
 				_ = x.Finder.(*vatwork.Client).Close()
 				ctx, cancel := context.WithTimeout(w.ctx, 3*time.Second)
 				defer cancel()

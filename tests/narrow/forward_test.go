@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // In these tests, bob has narrowed a reference, dave hosts a derived one, and dave passes its calls on to carol.
@@ -91,7 +92,7 @@ func TestCallQueuedBehindLostHost(t *testing.T) {
 						w.Partition("carol") // Otherwise gossip tells her.
 						w.Kill(w.Node("dave"))
 					case "close":
-						check(w.Node("dave").Vat().Close())
+						check(kernel.Of(w.Node("dave").Vat()).Abort())
 					}
 					revoke(t, grant)
 					before := len(w.record())

@@ -16,6 +16,7 @@ import (
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 var handedOff = []string{"narrowed", "twice", "dave", "stored"}
@@ -42,7 +43,7 @@ func TestHostWithoutTheFeatureIsProxied(t *testing.T) {
 			startVat := func(name string, features transport.Features) *vat.Vat {
 				network := must(memory.Vat(name, transport.Config{Features: features}))
 				v := must(vat.New(vat.Config{Network: network, Directory: memory, Offer: api.NewReceiver(new(recorder))}))
-				t.Cleanup(func() { v.Close() })
+				t.Cleanup(func() { kernel.Of(v).Abort() })
 				return v
 			}
 			bob, carol := startVat("bob", 0), startVat("carol", features)

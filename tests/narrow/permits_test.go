@@ -11,6 +11,7 @@ import (
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // TestPermitOutlastsLongQueue has a call that waits for much longer than one permit lasts, on a healthy network.
@@ -50,7 +51,7 @@ func TestFirstPermitAfterQuietDay(t *testing.T) {
 		ctx, memory := t.Context(), transport.NewMemory()
 		startVat := func(name string) *vat.Vat {
 			v := must(vat.New(vat.Config{Network: must(memory.Vat(name, transport.Config{})), Directory: memory, Offer: api.NewReceiver(new(recorder))}))
-			t.Cleanup(func() { v.Close() })
+			t.Cleanup(func() { kernel.Of(v).Abort() })
 			return v
 		}
 		bob, carol := startVat("bob"), startVat("carol")

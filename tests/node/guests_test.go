@@ -19,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/nodefixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -82,7 +83,7 @@ func newPlayer(t *testing.T, lobby *vatwork.Node, address string) *player {
 		return p.conn
 	}}))
 	p.Vat = mustGet(vat.New(vat.Config{Network: network, Tap: p.tap, OfferFor: func(transport.VatID) ref.Object { return p.seat }}))
-	t.Cleanup(func() { p.Close() })
+	t.Cleanup(func() { kernel.Of(p.Vat).Abort() })
 	directory := names.Directory(p.Bootstrap(t.Context(), lobby.Vat().ID(), lobby.Vat().Addrs()...))
 	defer directory.Release()
 	p.seat = mustGet(names.Lookup[api.Greeter](t.Context(), directory, "seat"))
@@ -171,9 +172,9 @@ func TestIntroducedGuest(t *testing.T) {
 	mustGet(call.NewTarget()).SetImportedCap(1)
 	wantRefusal("another object", third.send(t, m), "export 1, which does not exist")
 
-	p.Close()
+	kernel.Of(p.Vat).Abort()
 	again := mustGet(vat.New(vat.Config{Network: mustGet(transport.ListenTLS("", p.key, transport.Config{}))}))
-	defer again.Close()
+	defer kernel.Of(again).Abort()
 	err := vat.Bootstrap[api.Greeter](t.Context(), again, game.Vat().ID(), game.Vat().Addrs()...).Resolve(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "not admitted") {
 		t.Errorf("connecting again without an introduction = %v", err)
@@ -220,7 +221,7 @@ func TestOnlyMembersIntroduce(t *testing.T) {
 		t.Fatalf("the player's calls go to %s, want the game node", host)
 	}
 	v := mustGet(vat.New(vat.Config{Network: mustGet(transport.ListenTLS("", mustGet(transport.NewIdentity()), transport.Config{}))}))
-	defer v.Close()
+	defer kernel.Of(v).Abort()
 	seat := vat.Bootstrap[api.Greeter](t.Context(), v, p.ID(), p.Addrs()...)
 	if err := seat.Resolve(t.Context()); err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // TestClientsLeaveRoomForMembers connects more clients of PublishFor than the node has sessions.
@@ -58,7 +59,7 @@ func TestGuestJoins(t *testing.T) {
 	fixture.Until(t, func() bool { return vat.HostOf(c.Vat(), seat) == game.Vat().ID() })
 	hasPlace := func() bool {
 		p := newPlayer(t, lobby, "")
-		defer p.Close()
+		defer kernel.Of(p.Vat).Abort()
 		return vat.HostOf(p.Vat, p.seat) == game.Vat().ID()
 	}
 	if hasPlace() {

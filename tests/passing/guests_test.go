@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/tests/passing/older"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/web"
 )
@@ -141,7 +142,7 @@ func TestTwoPartyPeers(t *testing.T) {
 			Trusted: isTrusted, BootstrapFor: func(transport.VatID) capnp.Client { return vat.ToClient(w.gateway.Vat(), w.member) },
 		})
 		v := must(vat.New(vat.Config{}))
-		defer v.Close()
+		defer kernel.Of(v).Abort()
 		o := vat.FromClient[newer.Office](v, must(v.DialTwoParty(t.Context(), "tcp", l.Addr().String())))
 		got, err := o.Get(t.Context())
 		wantLetter(t, "results", got, err, want)

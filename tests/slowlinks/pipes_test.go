@@ -19,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -33,7 +34,7 @@ var hasty = transport.Limits{CloseGrace: 10 * time.Millisecond}
 // newVat returns a vat for a two-party peer. A pipe can't be half closed, so the other side waits for this vat's CloseGrace.
 func newVat(t *testing.T) *vat.Vat {
 	v := fixture.Must(vat.New(vat.Config{Logger: slog.New(slog.DiscardHandler), TwoParty: transport.Config{Limits: hasty}}))
-	t.Cleanup(func() { v.Close() })
+	t.Cleanup(func() { kernel.Of(v).Abort() })
 	return v
 }
 
@@ -246,7 +247,7 @@ func TestAbortDoesntWait(t *testing.T) {
 func TestCloseEndsTheWait(t *testing.T) {
 	forCallers(t, time.Minute, func(w *world, fetch func(order) func() int) {
 		fetch(album)
-		time.AfterFunc(3*time.Second, func() { w.node.Vat().Close() })
+		time.AfterFunc(3*time.Second, func() { kernel.Of(w.node.Vat()).Abort() })
 		err := w.close(3*time.Second, 3200*time.Millisecond)
 		if fixture.WantError(w.T, err, cutOff); !errors.Is(err, context.Canceled) {
 			w.Errorf("Close() = %v, want a cancellation", err)

@@ -21,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // thumbnails fit into the kernel's buffer, so only the kernel knows that they haven't arrived.
@@ -122,7 +123,7 @@ func toVatWithoutTLS(t *testing.T, x *reports) (func() error, func() int) {
 	start := func(name, address string) *vat.Vat {
 		network := fixture.Must(transport.ListenPlain(address, name, transport.Config{Limits: hasty}))
 		v := fixture.Must(vat.New(vat.Config{Network: network, Offer: greeting.NewGreeter(x)}))
-		t.Cleanup(func() { v.Close() })
+		t.Cleanup(func() { kernel.Of(v).Abort() })
 		return v
 	}
 	host := start("host", "127.0.0.1:0")

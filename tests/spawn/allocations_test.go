@@ -9,6 +9,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // Calls that don't use Give pay nothing for it. The race detector would add allocations, because it makes sync.Pool drop values.
@@ -16,7 +17,7 @@ func TestAllocationsWithoutGive(t *testing.T) {
 	ctx, memory := t.Context(), transport.NewMemory()
 	start := func(name string, offer Factory) *vat.Vat {
 		v := fixture.Must(vat.New(vat.Config{Network: fixture.Must(memory.Vat(name, transport.Config{})), Directory: memory, Offer: offer}))
-		t.Cleanup(func() { v.Close() })
+		t.Cleanup(func() { kernel.Of(v).Abort() })
 		return v
 	}
 	kept := []Task{TaskFunc(nil)}

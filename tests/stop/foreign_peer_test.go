@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
@@ -45,7 +46,7 @@ func (s stopTest) startForeign(method *call) (one *vatwork.Node, peer foreignPee
 		return "", (*method)(ctx)
 	})})
 	s.must(err)
-	s.Cleanup(func() { v.Close() })
+	s.Cleanup(func() { kernel.Of(v).Abort() })
 	return one, foreignPeer{v, front, s.Context()}, func(ctx context.Context) error {
 		g := vat.Bootstrap[greeting.Greeter](ctx, one.Vat(), v.ID())
 		defer g.Release()

@@ -9,6 +9,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // twoPartyPeer connects n to a two-party peer, and returns a function that calls it. The peer then runs callBack without the
@@ -19,7 +20,7 @@ func (s stopTest) twoPartyPeer(n *vatwork.Node, callBack call) call {
 		return "", callBack(s.Context())
 	})})
 	s.must(err)
-	s.Cleanup(func() { v.Close() })
+	s.Cleanup(func() { kernel.Of(v).Abort() })
 	here, there := net.Pipe()
 	other, err := v.AttachTwoParty(there)
 	s.must(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/tests/twoparty"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A world has a log with two possible hosts, "a" and "b", and a node "front".
@@ -196,7 +197,7 @@ func twoPartyPeer(w *world, _ string) func() twoparty.Upload {
 	dial, l := pipeListener()
 	go vatwork.ServeTwoParty(w.front, l, w.open(w.front))
 	v := fixture.Must(vat.New(vat.Config{Logger: slog.New(slog.DiscardHandler)}))
-	w.Cleanup(func() { v.Close() })
+	w.Cleanup(func() { kernel.Of(v).Abort() })
 	return func() twoparty.Upload {
 		return vat.FromClient[twoparty.Upload](v, fixture.Must(v.AttachTwoParty(dialPipe(dial))))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 func TestMain(m *testing.M) {
@@ -139,7 +140,7 @@ func (s *scene) subscribe(before func(context.Context, uint32) error) *reader {
 		s.Cleanup(x.Release)
 		r.cancel, r.wait = cancel, vat.Start(ctx, func(ctx context.Context) error { return prices.Subscribe(ctx, x) })
 		if s.place != "local" {
-			r.vanish = func() { _ = s.from.Vat().Close() }
+			r.vanish = func() { _ = kernel.Of(s.from.Vat()).Abort() }
 		}
 	}
 	time.Sleep(200 * time.Millisecond)

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
@@ -87,7 +88,7 @@ func TestOtherVatsKeepLongDial(t *testing.T) {
 		w.known.Store(key.ID(), true)
 		network := must(transport.ListenTLS("127.0.0.1:0", key, transport.Config{Admit: admit, Logger: log}))
 		v := must(vat.New(vat.Config{Network: network, Logger: log, Offer: NewWorker(worker("v"))}))
-		defer v.Close()
+		defer kernel.Of(v).Abort()
 		x := vat.Bootstrap[Worker](w.ctx, a.Vat(), v.ID(), v.Addrs()...)
 		must(0, errors.Join(x.Resolve(w.ctx), vatwork.Publish(w.ctx, a, "v", x)))
 		got := must(vatwork.Lookup[Worker](w.ctx, user, "v"))

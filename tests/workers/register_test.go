@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 func TestRegistration(t *testing.T) {
@@ -23,7 +24,7 @@ func TestRegistration(t *testing.T) {
 					}
 				}
 				check("the start", 0, "x x y y")
-				x.Vat().Close()
+				kernel.Of(x.Vat()).Abort()
 				check("a worker's end", time.Second, "y y y y")
 				x.Close()
 				w.hire("x", set...)

@@ -2,7 +2,11 @@ package kernel
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"time"
 
+	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/shutdown"
@@ -25,11 +29,36 @@ func (v *Vat) InitStop(closed context.Context, closeVat func() error, dropped fu
 	v.Local.SetStopper(v.Stop.Sequence)
 }
 
+// Abort closes the vat immediately: its sessions, its network and its goroutines. Calls in flight fail as disconnected. It doesn't wait
+// for methods, including Shutdown, and doesn't report them. It is idempotent.
+func (v *Vat) Abort() error { return v.Stop.Abort() }
+
 // Run is vat.Vat.Shutdown with the additional steps of a node or a client. The stop can't wait for the method that is waiting for it.
 func (q Stop) Run(ctx context.Context, plan stop.Plan) error {
 	engine.IncomingOf(ctx).Excuse()
 	q.ExcuseCaller()
 	return q.Sequence.Run(ctx, plan)
+}
+
+// Within is Run for the Close methods. It logs work that was cut off, because a deferred Close drops its error. A negative grace
+// period aborts the work without an error.
+func (q Stop) Within(grace time.Duration, plan stop.Plan) error {
+	log := q.vat.Local.Logger
+	if machine.HasCrashed(log) {
+		grace = -1
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), grace)
+	defer cancel()
+	err := q.Run(ctx, plan)
+	switch {
+	case !errors.Is(err, context.DeadlineExceeded):
+		return err
+	case grace < 0:
+		log.Warn("calls in flight cut off", "err", err)
+		return nil
+	}
+	log.Warn("calls in flight cut off", "grace", grace, "err", err)
+	return fmt.Errorf("vatwork: cut off after the grace period of %v: %w", grace, err)
 }
 
 // ExcuseCaller is called before a goroutine waits for the stop. If that goroutine runs a method or a function of Go,

@@ -9,6 +9,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
@@ -17,7 +18,7 @@ func TestLocalDirectory(t *testing.T) {
 	memory := transport.NewMemory()
 	registry := names.New(names.Config{ID: "plain:node", Name: "node"})
 	node := must(vat.New(vat.Config{Network: must(memory.Vat("node", transport.Config{})), OfferFor: registry.OfferFor}))
-	defer node.Close()
+	defer kernel.Of(node).Abort()
 	defer registry.Close()
 	registry.Start(node)
 	local := registry.Local()

@@ -122,7 +122,7 @@ func (n *testNode) close() {
 	if n.registry != nil {
 		n.registry.Close()
 	}
-	_ = n.vat.Close()
+	_ = kernel.Of(n.vat).Abort()
 }
 
 // close ends all nodes of a test in fake time, and waits until protoactor has counted its dead letters.

@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // TestDirectoryWithoutVat uses a directory that a program has got over a plain connection of go-capnp.
@@ -24,7 +25,7 @@ func TestDirectoryWithoutVat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { registry.Close(); node.Close() })
+	t.Cleanup(func() { registry.Close(); kernel.Of(node).Abort() })
 	local := registry.Local() // Its calls wait for Start.
 	registry.Start(node)
 

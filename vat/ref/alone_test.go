@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -31,8 +32,8 @@ func TestFewCallers(t *testing.T) {
 			})
 		}
 		all.Wait()
-		client.Close()
-		server.Close()
+		kernel.Of(client).Abort()
+		kernel.Of(server).Abort()
 	}
 }
 

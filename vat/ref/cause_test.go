@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // TestCauseOfMethod cancels a call, and then loses the caller of another call. The context of the method tells the cause.
@@ -28,7 +29,7 @@ func testCauseOfMethod(t *testing.T, newPair starter) {
 		}
 		go func() { _, _ = callGreet(t.Context(), p.shop, "") }()
 		synctest.Wait()
-		p.client.Close()
+		kernel.Of(p.client).Abort()
 		cause := <-causes
 		if lost, ok := vat.LostVat(cause); !ok || lost != p.client.ID() {
 			t.Errorf("the context has ended with %v, want the loss of the client", cause)

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/oldpeer"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -99,7 +100,7 @@ func startForgetful(t *testing.T, cfg vat.Config) ref.Ref {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { client.Close() })
+	t.Cleanup(func() { kernel.Of(client).Abort() })
 	return vat.Bootstrap[anyShop](t.Context(), client, server.ID()).Ref
 }
 

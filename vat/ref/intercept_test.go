@@ -11,6 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -107,7 +108,7 @@ func testCallHooks(t *testing.T, newPair starter) {
 	if _, err := callGreet(ctx, p.shop, "late"); err == nil {
 		t.Error("a call after the end of its context returned no error")
 	}
-	p.client.Close()
+	kernel.Of(p.client).Abort()
 	mu.Lock()
 	defer mu.Unlock()
 	slices.Sort(seen)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -186,7 +187,7 @@ func startIn(t *testing.T, network *transport.Memory, name string, cfg vat.Confi
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		v.Close()
+		kernel.Of(v).Abort()
 		time.Sleep(2 * time.Millisecond) // for a goroutine of the actor system: see host.NewSystem. A synctest bubble must not end before.
 	})
 	return v

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -66,7 +67,7 @@ func testStreamMoves(t *testing.T, isLost bool) {
 	synctest.Wait()
 	if isLost {
 		defer close(fails)
-		go first.Close()
+		go kernel.Of(first).Abort()
 		time.Sleep(time.Minute)
 	} else {
 		close(fails)

@@ -9,6 +9,7 @@ import (
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/telemetry"
 )
 
@@ -39,7 +40,7 @@ func BenchmarkCall(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				b.Cleanup(func() { v.Close() })
+				b.Cleanup(func() { kernel.Of(v).Abort() })
 				return v
 			}
 			bob := start("bob", capnp.Client(greeting.Greeter_ServerToClient(greeter{})))

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/examples/stream/files"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A shelf returns a new sink for each upload, after a second.
@@ -128,7 +129,7 @@ func TestStreamOfOthers(t *testing.T) {
 		if err != nil {
 			w.Fatal(err)
 		}
-		defer carol.Close()
+		defer kernel.Of(carol).Abort()
 		to := files.Upload(carol.Bootstrap(w.Context(), bob.ID()))
 		defer to.Release()
 		for range 100 {

@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -142,9 +143,9 @@ func (x *caller) withServer(ctx context.Context, network, address string, secure
 	defer cancel()
 	c, err := v.DialTwoPartyTLS(dialing, network, address, secure)
 	if err != nil {
-		return errors.Join(&exc.Exception{Type: exc.Disconnected, Cause: x.tls.explain(err)}, v.Close())
+		return errors.Join(&exc.Exception{Type: exc.Disconnected, Cause: x.tls.explain(err)}, kernel.Of(v).Abort())
 	}
-	return cmp.Or(use(vat.FromClient[ref.Ref](v, c)), v.Close())
+	return cmp.Or(use(vat.FromClient[ref.Ref](v, c)), kernel.Of(v).Abort())
 }
 
 // withLink gives use the object of a saved reference, without a node on this machine.

@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // newProxy returns an object that accepts any call, as proxies do. It returns the parameters, or two references to itself if
@@ -93,7 +94,7 @@ func serveProxy(t *testing.T, hide bool) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { v.Close() })
+	t.Cleanup(func() { kernel.Of(v).Abort() })
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -25,6 +25,7 @@ import (
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // namedGreeter is a greeter that says its own name.
@@ -96,7 +97,7 @@ func TestRunTwoParty(t *testing.T) {
 	defer must(saved.Serve(ctx, host, saved.ServeOptions{}, kindOf("room"))).Close()
 
 	client := must(control.NewVat(vat.Config{}))
-	defer client.Close()
+	defer kernel.Of(client).Abort()
 	greet := func(network, address string, secure *tls.Config) (string, error) {
 		c, err := client.DialTwoPartyTLS(ctx, network, address, secure)
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(longtests.Collector)) }
@@ -38,7 +39,7 @@ func withRig(t *testing.T, f func(r *rig)) {
 		r := &rig{T: t, events: map[string][]string{}}
 		r.vat = fixture.Must(vat.New(vat.Config{Logger: slog.New(slog.NewTextHandler(&r.log, nil))}))
 		defer time.Sleep(2 * time.Hour)
-		defer r.vat.Close()
+		defer kernel.Of(r.vat).Abort()
 		r.root = r.vat.ActorSystem().Root
 		r.vat.Observe(vat.Observer{Panicked: func(e vat.PanicEvent) {
 			if !e.HasEnded {

@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// Grace is the default time for a graceful stop.
+const Grace = 10 * time.Second
+
 // Goodbye is the time for telling the cluster and the database that a node leaves, even if its grace period is over.
 const Goodbye = time.Second
 

@@ -21,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A piece is a part of a match. It passes calls on to next, if it has that.
@@ -60,7 +61,7 @@ func newMatch(t *testing.T, token string) *match {
 		IsOwn: func(capnp.Method) bool { return false }, Saved: func() storeapi.Admin { return storeapi.Admin{} },
 	})}
 	m.page.Start(v, town{"alice"})
-	t.Cleanup(func() { m.page.Close(); v.Close() })
+	t.Cleanup(func() { m.page.Close(); kernel.Of(v).Abort() })
 	leaf := func(context.Context, vat.Actor) (greeting.GreeterServer, error) { return piece{}, nil }
 	m.match, err = vat.SpawnActor[greeting.Greeter](v, greeting.GreeterMethods, func(_ context.Context, self vat.Actor) (_ greeting.GreeterServer, err error) {
 		if m.board, err = vat.SpawnActor[greeting.Greeter](self, greeting.GreeterMethods, leaf, vat.Named("board")); err == nil {

@@ -25,6 +25,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/vat/trace"
 )
@@ -85,7 +86,7 @@ func newScene(t *testing.T, bootstraps map[string]capnp.Client) *scene {
 			web.CloseClientConnections()
 			web.Close()
 			p.Close()
-			if err := v.Close(); err != nil {
+			if err := kernel.Of(v).Abort(); err != nil {
 				t.Error(err)
 			}
 		})
@@ -236,7 +237,7 @@ func TestLargeClusterInBrowser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer v.Close()
+	defer kernel.Of(v).Abort()
 	p.Start(v, members)
 	defer p.Close()
 	web := httptest.NewServer(signedIn(p))

@@ -21,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
@@ -74,7 +75,7 @@ func crowded(t *testing.T, members town) (p *Page, url string, end func()) {
 		web.Close()
 		p.Close()
 		object.Release()
-		if err := v.Close(); err != nil {
+		if err := kernel.Of(v).Abort(); err != nil {
 			t.Error(err)
 		}
 	}

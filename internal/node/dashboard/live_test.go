@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // TestEventOf sends a text that tries to end the event and begin another.
@@ -86,7 +87,7 @@ func TestQuietStream(t *testing.T) {
 		leave()
 		serving.Wait()
 		p.Close()
-		if err := v.Close(); err != nil {
+		if err := kernel.Of(v).Abort(); err != nil {
 			t.Error(err)
 		}
 		time.Sleep(time.Second) // a timer of protoactor outlives the vat

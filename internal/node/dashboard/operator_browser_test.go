@@ -25,6 +25,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 
@@ -96,7 +97,7 @@ func (f *front) start(token string, started time.Time, members Cluster) {
 	}
 	f.t.Cleanup(func() {
 		p.Close()
-		fixture.Check(f.t, v.Close())
+		fixture.Check(f.t, kernel.Of(v).Abort())
 	})
 }
 

@@ -33,7 +33,7 @@ func withIdlePage(t *testing.T, test func(*idlePage)) {
 		fixture.Check(t, err)
 		v, err := vat.New(vat.Config{Network: network})
 		fixture.Check(t, err)
-		defer v.Close()
+		defer kernel.Of(v).Abort()
 		p := &idlePage{t: t, Page: New(Config{Name: "alice", ID: idOf("alice"), Logger: slog.Default(), IsServed: true})}
 		p.Start(v, town{"alice"})
 		defer p.Close()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -45,7 +46,7 @@ func TestAnswersOfPromise(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer v.Close()
+		defer kernel.Of(v).Abort()
 		c, _ := vat.NewPromise[ref.Ref](v)
 		defer c.Release()
 		if err := Answers(t.Context(), c); !errors.Is(err, errHangs) {

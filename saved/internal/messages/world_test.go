@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -41,7 +42,7 @@ func inWorld(t *testing.T, places int, f func(*world)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer v.Close()
+		defer kernel.Of(v).Abort()
 		w.courier = NewCourier(Config{Vat: v, Kinds: map[string]*activation.Kind{"thing": {Name: "thing"}}, Log: log, RepeatLog: log})
 		w.courier.send = func(ctx context.Context, _ route.Address, _ int, _ Shard, batch []storeapi.Envelope) (storeapi.Delivered, string, error) {
 			result := w.deliver(ctx, batch)

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A bystander is a node that still names a failed one as the owner of all slots.
@@ -48,7 +49,7 @@ func TestOutageIsShared(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				defer v.Close()
+				defer kernel.Of(v).Abort()
 				var lookups atomic.Int32
 				k := New(v, func(_ context.Context, name string) (storeapi.Host, error) {
 					if name == c.counted {

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -82,7 +83,7 @@ func withRecordingHost(t *testing.T, test func(*testing.T, *recordingHost, *Kind
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(func() { v.Close() })
+			t.Cleanup(func() { kernel.Of(v).Abort() })
 			return v
 		}
 		host, caller := start("host", storeapi.NewHost(h)), start("caller", nil)

@@ -144,7 +144,7 @@ func (r *Ref) notePassed() {
 // collectSoon schedules a garbage collection if the program can notice the end of o, which dropped references may delay. That
 // happens at most twice for an object. Otherwise local references cost only memory, so Go's own pace suits them.
 func (o *object) collectSoon() {
-	if s, isPlain := o.runner.(*Server); !isPlain || s.shutdowner() != nil {
+	if s, isPlain := o.runner.(*Server); !isPlain || s.shutdown() != nil {
 		collector.Suspect()
 	}
 }

@@ -10,7 +10,7 @@ func (r *Ref) OutlivesName() bool {
 		return false
 	}
 	if s, isPlain := o.runner.(*Server); isPlain {
-		return s.Release == nil && s.shutdowner() == nil
+		return s.Release == nil && s.shutdown() == nil
 	}
 	return !o.hasStopped()
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/party"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A racingHook is the hook of a promise that resolves while the vat inspects it.
@@ -43,7 +44,7 @@ func TestPromiseResolvesDuringLookup(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer v.Close()
+			defer kernel.Of(v).Abort()
 			actor, err := vat.Spawn[party.CapBar](v, party.CapBarMethods, func() party.CapBarServer { return echoBar{} },
 				vat.Admitting(actors.Admission{IdempotencyKeys: true}))
 			if err != nil {

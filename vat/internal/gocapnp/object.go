@@ -6,6 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork/actors/host"
 	"github.com/vatwork/vatwork/internal/base/osutil/machine"
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/core/capability/capnpbugs"
@@ -41,7 +42,12 @@ func (a *Adapter) objectOf(s capnp.ClientSnapshot, own capnp.Client) graph.Desti
 		}
 	}
 	o := &clientObject{client: s.Client(), own: own.WeakRef(), brand: s.Brand(), isOfVat: isOfVat}
-	runner := o.runner(capnpbugs.ServerOf(s))
+	srv := capnpbugs.ServerOf(s)
+	runner := o.runner(srv)
+	if shutdown := host.ShutdownOf(runner.Value, runner.Methods); srv != nil && shutdown != nil { // go-capnp knows only Shutdown().
+		e, name := a.Engine, runner.Name()
+		srv.SetShutdown(func() { host.RunShutdown(e.Repeats, name, func() { e.CallShutdown(name, shutdown, 0) }) })
+	}
 	runner.Release = func() { a.GoShutdown(runner.Name(), machine.Hook(a.Logger, nil, o.client.Release)) } // It may block.
 	object := runner.In(a.Engine)
 	md.Put(objectKey{a}, object)

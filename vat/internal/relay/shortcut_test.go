@@ -77,7 +77,7 @@ func withVat(t *testing.T, test func(t *testing.T, v *vat.Vat, blockLoop func() 
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer v.Close()
+		defer kernel.Of(v).Abort()
 		client := kernel.As[capnp.Client](v, newKey(v).caller.RefIfUsed())
 		defer client.Release()
 		test(t, v, func() func() {

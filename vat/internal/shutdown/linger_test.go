@@ -49,7 +49,7 @@ func TestLinger(t *testing.T) {
 				began := time.Now()
 				link.Sample = func() stop.Sample { return c.sample(time.Since(began)) }
 				defer time.AfterFunc(c.closesAt, func() { close(done) }).Stop()
-				defer time.AfterFunc(30*s, v.EndLinger).Stop()
+				defer time.AfterFunc(30*s, func() { _ = v.Abort() }).Stop()
 				v.Linger(link)
 				if took, isCutOff := time.Since(began).Round(s), v.lingering.cutOff.Load() > 0; took != c.takes || isCutOff != c.isCutOff {
 					t.Errorf("Linger takes %v, and is cut off: %v; want %v and %v", took, isCutOff, c.takes, c.isCutOff)

@@ -24,6 +24,7 @@ import (
 	"github.com/vatwork/vatwork/internal/subprocess"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 
@@ -124,7 +125,7 @@ func Play(in io.Reader, out io.Writer) error {
 func (p *player) leave() error {
 	var err error
 	if p.vat != nil {
-		err = errors.Join(p.vat.Close(), p.member.Close())
+		err = errors.Join(kernel.Of(p.vat).Abort(), p.member.Close())
 	}
 	_ = os.RemoveAll(p.Folder)            // The director may have removed it already.
 	_ = os.Remove(filepath.Dir(p.Folder)) // It fails while another player still has a folder there.

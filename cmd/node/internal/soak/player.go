@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/internal/subprocess"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -81,7 +82,7 @@ func Play(name, folder string, in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	defer p.vat.Close()
+	defer kernel.Of(p.vat).Abort()
 	return subprocess.Serve(in, out, p.obey)
 }
 

@@ -27,6 +27,7 @@ var (
 
 	serverMethods = find[server.Server, []server.Method]("methods")
 	serverPending = find[server.Server, sync.WaitGroup]("wg")
+	serverCleanup = find[server.Server, server.Shutdowner]("shutdown")
 	serverQueue   = find[server.Server, *mpsc.Queue[*server.Call]]("callQueue")
 
 	callMethod = find[server.Call, *server.Method]("method")

@@ -27,6 +27,17 @@ func ServerOf(s capnp.ClientSnapshot) *Server {
 // Methods returns the methods of s, which the caller must not change.
 func (s *Server) Methods() []server.Method { return serverMethods.get(s.Server) }
 
+// SetShutdown gives s a Shutdown method, unless it has one. The caller must hold a client of s, and the lock of its metadata.
+func (s *Server) SetShutdown(shutdown func()) {
+	if own := serverCleanup.addr(s.Server); *own == nil {
+		*own = shutdowner(shutdown)
+	}
+}
+
+type shutdowner func()
+
+func (f shutdowner) Shutdown() { f() }
+
 // Enqueue adds a call of m to the queue of s, which need not have this method. m must not use its context.
 func (s *Server) Enqueue(m *server.Method, r capnp.Recv) {
 	call := new(server.Call)

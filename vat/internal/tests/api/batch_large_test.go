@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -207,7 +208,7 @@ func TestLocalMessageWithReferences(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer v.Close()
+	defer kernel.Of(v).Abort()
 	ran := make(chan struct{})
 	x := spawnNotifier(t, v, func(_ context.Context, _ ticker.Subscriber, i uint32) error {
 		if i == 0 {

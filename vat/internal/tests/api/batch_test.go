@@ -24,6 +24,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // warmUp sends enough one-way messages for a reference to find out whether its object takes batches.
@@ -334,7 +335,7 @@ func BenchmarkBatches(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		b.Cleanup(func() { v.Close() })
+		b.Cleanup(func() { kernel.Of(v).Abort() })
 		return v
 	}
 	alice, bob := start("alice", files.NewSink(nullSink{})), start("bob", files.Sink{})

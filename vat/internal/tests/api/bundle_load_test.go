@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // An audience is many actors in the vat host, to which the vat sender has references. It uses the real clock, because
@@ -93,7 +94,7 @@ func (a *audience) start(name string, features transport.Features, cfg vat.Confi
 	cfg.Network, cfg.Logger = network, slog.New(slog.DiscardHandler)
 	v, err := vat.New(cfg)
 	a.check(err)
-	a.Cleanup(func() { _ = v.Close() })
+	a.Cleanup(func() { _ = kernel.Of(v).Abort() })
 	return v
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // TestConfigRefused makes vats with invalid settings.
@@ -44,7 +45,7 @@ func TestConfigRefused(t *testing.T) {
 		tt.set(&cfg)
 		v, err := vat.New(cfg)
 		if err == nil {
-			v.Close()
+			kernel.Of(v).Abort()
 		}
 		if err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("New() = %v, want an error with %q", err, tt.want)

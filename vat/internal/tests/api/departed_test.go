@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A trackedConn is a connection whose memory a test can watch.
@@ -29,7 +30,7 @@ func TestDepartedClientsLeaveNothing(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(func() { v.Close() })
+			t.Cleanup(func() { kernel.Of(v).Abort() })
 			return v
 		}
 		server := start("server", transport.Config{Wrap: func(c transport.Conn) transport.Conn {
@@ -47,7 +48,7 @@ func TestDepartedClientsLeaveNothing(t *testing.T) {
 			t.Fatalf("%d clients have connected, want %d", len(conns), clients)
 		}
 		for _, client := range all {
-			client.Close()
+			kernel.Of(client).Abort()
 		}
 		synctest.Wait()
 		time.Sleep(time.Minute) // Timers refer to connections, and the runtime keeps even a stopped one until it is due.

@@ -131,7 +131,7 @@ func TestDrainStatusBytes(t *testing.T) {
 				if err != nil {
 					w.Fatal(err)
 				}
-				defer host.Close()
+				defer kernel.Of(host).Abort()
 				var feed ticker.Ticker
 				front := w.start("front", func(c *vat.Config, _ *transport.Config) {
 					c.Bootstrap.Release()

@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A keeper returns a capability from Kept. Its method Wait returns when the test says so.
@@ -74,7 +75,7 @@ func newTrio(t *testing.T) *trio {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { k.kept.Release(); v.Close() })
+		t.Cleanup(func() { k.kept.Release(); kernel.Of(v).Abort() })
 		return v, k
 	}
 	x := &trio{t: t}

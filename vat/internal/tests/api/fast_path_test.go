@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -80,7 +81,7 @@ func TestOrderAcrossPaths(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = v.Close() })
+		t.Cleanup(func() { _ = kernel.Of(v).Abort() })
 		return v
 	}
 	var own ref.Ref

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 type forgottenGreeter struct{ isDown *atomic.Bool }
@@ -29,7 +30,7 @@ func TestIdleVatInBubbleReleasesForgottenActor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer v.Close()
+		defer kernel.Of(v).Abort()
 		g := forgottenGreeter{new(atomic.Bool)}
 		if _, err := vat.Spawn[greeting.Greeter](v, greeting.GreeterMethods, func() greeting.GreeterServer { return g }); err != nil {
 			t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 	"github.com/vatwork/vatwork/vat/internal/wire"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // keys are the identities of the vats of a test.
@@ -64,7 +65,7 @@ func TestAcceptChecked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer carol.Close()
+	defer kernel.Of(carol).Abort()
 	peers := map[string]*rawPeer{}
 	for name := range k {
 		if name != "carol" {
@@ -168,7 +169,7 @@ func forwardOverTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		vats[name], probes[name], locals[name] = v, p, offer
-		defer v.Close()
+		defer kernel.Of(v).Abort()
 		defer offer.Release()
 		defer p.keep(testapi.Probe{})
 	}

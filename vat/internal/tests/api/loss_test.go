@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // An observer reports why the context of its method has ended.
@@ -104,7 +105,7 @@ func TestLostVat(t *testing.T) {
 			w.Error("a call of a vat that cannot be reached does not name it")
 		}
 		bob.closed = true
-		_ = bob.Close()
+		_ = kernel.Of(bob.Vat).Abort()
 		if err := note(w.Context(), atCarol, 1); !errors.Is(err, vat.ErrClosed) {
 			w.Errorf("Note() of a closed vat = %v", err)
 		} else if lost, ok := vat.LostVat(err); ok {

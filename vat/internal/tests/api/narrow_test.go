@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/vat/ref/std/persistent"
 )
@@ -405,7 +406,7 @@ func TestNarrowBehindProxy(t *testing.T) {
 // onlyMethods returns a server of go-capnp that has the methods of s, and none of a vat's built-in interfaces.
 func onlyMethods[S any](t *testing.T, generated func([]ref.Method, S) []ref.Method, s S) capnp.Client {
 	v := fixture.Must(vat.New(vat.Config{}))
-	t.Cleanup(func() { v.Close() })
+	t.Cleanup(func() { kernel.Of(v).Abort() })
 	object := vat.ToClient(v, ref.New(generated(nil, s), nil))
 	t.Cleanup(object.Release)
 	var methods []server.Method

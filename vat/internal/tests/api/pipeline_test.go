@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -220,7 +221,7 @@ func TestFieldTakenTwice(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer v.Close()
+	defer kernel.Of(v).Abort()
 	_, to := newProbe()
 	defer to.Release()
 	s := lateResult{to: to, goOn: make(chan struct{})}

@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A journal is the state of a private actor.
@@ -40,7 +41,7 @@ func withJournal(t *testing.T, f func(t *testing.T, v *vat.Vat, p vat.Private[*j
 			t.Fatal(err)
 		}
 		defer time.Sleep(2 * time.Minute)
-		defer v.Close()
+		defer kernel.Of(v).Abort()
 		p, err := vat.SpawnPrivate(v, newJournal, append(opts, vat.Named("journal"))...)
 		if err != nil {
 			t.Fatal(err)

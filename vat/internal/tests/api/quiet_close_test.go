@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // warnings keeps what a vat logs as a warning or an error.
@@ -72,7 +73,7 @@ func TestCloseWarnsOfNothing(t *testing.T) {
 		for range cap(busy) {
 			<-busy
 		}
-		if err := alice.Close(); err != nil {
+		if err := kernel.Of(alice).Abort(); err != nil {
 			t.Error(err)
 		}
 		close(closed)

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/internal/base/admitctx"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -44,7 +45,7 @@ func TestHostRefuses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { v.Close() })
+		t.Cleanup(func() { kernel.Of(v).Abort() })
 		return v
 	}
 	var all guests

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A fullDisk is a server of capnpc-go's code whose items fail once it is released.
@@ -47,7 +48,7 @@ func errorOfNote(ctx context.Context, p testapi.Probe) error {
 // serveWithoutSchema serves the result of create to a client of go-capnp's rpc package.
 func serveWithoutSchema(t *testing.T, create func(*vat.Vat) testapi.Probe) testapi.Probe {
 	v := fixture.Must(vat.New(vat.Config{Logger: slog.New(slog.DiscardHandler)}))
-	t.Cleanup(func() { v.Close() })
+	t.Cleanup(func() { kernel.Of(v).Abort() })
 	p, l := create(v), fixture.Must(net.Listen("tcp", "127.0.0.1:0"))
 	go v.ServeTwoPartyWith(l, vat.TwoPartyOptions{BootstrapFor: func(transport.VatID) capnp.Client { return capnp.Client(p) }})
 	conn := rpc.NewConn(rpc.NewStreamTransport(fixture.Must(net.Dial("tcp", l.Addr().String()))), nil)

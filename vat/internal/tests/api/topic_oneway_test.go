@@ -22,6 +22,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -322,7 +323,7 @@ func TestOneWayTopicWithLargeValues(t *testing.T) {
 func TestOneWayTopicSharesGoroutines(t *testing.T) {
 	const values = 300
 	v, _ := vat.New(vat.Config{})
-	defer v.Close()
+	defer kernel.Of(v).Abort()
 	prices, free, arrived := &vat.Topic[uint32]{Keep: values}, make(chan struct{}), make(chan struct{})
 	var all sync.WaitGroup
 	for i := range 60 {

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // TestTurnPanics makes a host panic while it handles a message from Bob, or sends him one. The
@@ -50,7 +51,7 @@ func TestTurnPanics(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				t.Cleanup(func() { v.Close() })
+				t.Cleanup(func() { kernel.Of(v).Abort() })
 				return v
 			}
 			cfg := vat.Config{BootstrapFor: func(transport.VatID) capnp.Client {

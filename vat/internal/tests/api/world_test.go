@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A world has vats that are connected in memory, and run in the fake time of synctest. At the end
@@ -122,7 +123,7 @@ func (m *member) sessions() (n int) {
 // close closes m before the end of the test.
 func (m *member) close() {
 	m.closed = true
-	if err := m.Close(); err != nil {
+	if err := kernel.Of(m.Vat).Abort(); err != nil {
 		m.world.Errorf("Close() of %s = %v", m.ID(), err)
 	}
 }

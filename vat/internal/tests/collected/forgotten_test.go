@@ -120,7 +120,7 @@ func TestDurableReferencesAreNotCounted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer v.Close()
+	defer kernel.Of(v).Abort()
 	relay, before := kernel.Of(v).Relays.NewDurable(kernel.DurableConfig{}), collector.Held()
 	var all []ref.Ref
 	for range 1000 {

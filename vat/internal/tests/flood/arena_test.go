@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // An arena is a vat called carol, and peers around it, in a synctest bubble.
@@ -65,7 +66,7 @@ func fight(t *testing.T, limit string, x trial) {
 func (a *arena) close() {
 	a.stuck.free()
 	a.target.letGo()
-	if err := a.carol.Close(); err != nil {
+	if err := kernel.Of(a.carol).Abort(); err != nil {
 		a.t.Error(err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A peer asks for the bootstrap capability again and again, and releases none.
@@ -35,7 +36,7 @@ func TestBootstrapsKept(t *testing.T) {
 			}
 			tt.cfg.Network = must(transport.ListenPlain("127.0.0.1:0", "carol", transport.Config{}))
 			carol := must(vat.New(tt.cfg))
-			defer carol.Close()
+			defer kernel.Of(carol).Abort()
 			var p *peer
 			if tt.isLevel1 {
 				l := must(net.Listen("tcp", "127.0.0.1:0"))

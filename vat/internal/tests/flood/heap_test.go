@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // deluges are floods that go far beyond the default limits of a vat. most is how much memory each
@@ -190,7 +191,7 @@ func (f *flooded) end() {
 	f.target.letGo()
 	f.other.served()
 	f.other.hangUp()
-	if err := f.carol.Close(); err != nil {
+	if err := kernel.Of(f.carol).Abort(); err != nil {
 		f.t.Error(err)
 	}
 }

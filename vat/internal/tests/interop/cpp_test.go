@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // cppCases are the cases that the C++ program can run: see cpp/driver.h.
@@ -93,7 +94,7 @@ func TestCppSeesDisconnect(t *testing.T) {
 	serve(t, v, l)
 	p := start(t, "call", l.Addr().String(), "disconnect")
 	p.wantLines("hanging")
-	if err := v.Close(); err != nil {
+	if err := kernel.Of(v).Abort(); err != nil {
 		t.Fatal(err)
 	}
 	p.wait()

@@ -21,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 
@@ -84,7 +85,7 @@ func newVat(t *testing.T, name string, with func(*vat.Config)) (*vat.Vat, *objec
 		} else {
 			eventually(t, func() string { return "empty tables\n" + v.Tree().String() }, func() bool { return v.Tables().Empty() })
 		}
-		if err := v.Close(); err != nil {
+		if err := kernel.Of(v).Abort(); err != nil {
 			t.Error(err)
 		}
 		eventually(t, func() string { return "objects shut down" }, func() bool { return o.live.Load() == 0 })

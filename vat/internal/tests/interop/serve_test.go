@@ -25,6 +25,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 func TestUnixSocket(t *testing.T) {
@@ -286,7 +287,7 @@ func TestServeEnds(t *testing.T) {
 	}
 	l = listen(t)
 	go func() { done <- v.ServeTwoParty(l) }()
-	if err := v.Close(); err != nil {
+	if err := kernel.Of(v).Abort(); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-done; err != nil {
@@ -413,7 +414,7 @@ func TestDisconnect(t *testing.T) {
 				if err := (<-l.accepted).Close(); err != nil {
 					t.Fatal(err)
 				}
-			} else if err := v.Close(); err != nil {
+			} else if err := kernel.Of(v).Abort(); err != nil {
 				t.Fatal(err)
 			}
 			_, err := there.Struct()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // weather holds and frees links. If the plan says so, it also cuts links and crashes vats.
@@ -60,7 +61,7 @@ func (m *member) crash(silent bool) {
 	for _, r := range pool {
 		r.node.Release()
 	}
-	old.Close()
+	kernel.Of(old).Abort()
 	w.ended = append(w.ended, life{m.name, old})
 	m.start()
 	root.Release() // not earlier: others use it until there is a new root

@@ -22,6 +22,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/oldpeer"
 	"github.com/vatwork/vatwork/vat/internal/simapi"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // world is one run.
@@ -332,7 +333,7 @@ func (w *world) end() {
 	w.isClosing.Store(true)
 	for _, m := range w.members {
 		m.root.Release()
-		m.vat.Close()
+		kernel.Of(m.vat).Abort()
 		w.ended = append(w.ended, life{m.name, m.vat})
 	}
 	time.Sleep(5 * time.Second)
