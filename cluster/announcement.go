@@ -21,9 +21,11 @@ const (
 	maxAddressBytes  = 128
 )
 
-// currentRevision is what this version announces. Raise it with each release, so that a later one can refuse members that are
-// too old. The revision 1 can't be refused yet: the last release, 506e0d5b, shares it with commits that sessions refuse.
-const currentRevision = 2
+// Raise both revisions with each release.
+const (
+	currentRevision = 3 // what this version announces
+	oldestRevision  = 2 // what the last release announces. Older members are refused.
+)
 
 // announcement is the signed statement of a vat about its name and addresses. Name and gossip address are those
 // of the member in memberlist, and the rest is its metadata. It never changes.
@@ -38,7 +40,7 @@ type announcement struct {
 	started   uint64 // seq of the first announcement of the same process; 0 in that one
 	signature []byte
 
-	revision uint8 // not signed, because 506e0d5b would reject the signature
+	revision uint8 // not signed, because earlier releases would reject the signature
 }
 
 // statement returns the bytes that the signature covers.

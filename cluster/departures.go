@@ -38,7 +38,7 @@ func (d *directory) departures(now time.Time) (all []departure) {
 func (d *directory) learnDeparture(left departure, now time.Time) {
 	known := d.vats[left.id]
 	switch {
-	case left.age >= NameHold, left.id.IsPlain() != d.self.IsPlain():
+	case left.age >= NameHold, left.revision < oldestRevision, left.id.IsPlain() != d.self.IsPlain():
 		return
 	case known != nil && known.seq > left.seq:
 		return

@@ -30,14 +30,8 @@ var (
 
 // encode returns the metadata of a member. The name and the gossip address are not in there.
 func (a *announcement) encode() []byte {
-	size := announcementSize
-	if a.revision == 0 { // 506e0d5b omits it if it doesn't fit, and messages pass such announcements on.
-		size.DataSize -= 8
-	}
-	root := newRoot(size)
-	if a.revision != 0 {
-		root.SetUint8(16, a.revision)
-	}
+	root := newRoot(announcementSize)
+	root.SetUint8(16, a.revision)
 	setVatIDs(root, a.id)
 	if len(a.addresses) > 0 {
 		list, err := capnp.NewTextList(root.Segment(), int32(len(a.addresses)))

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"net/netip"
 	"time"
 
@@ -106,6 +107,9 @@ func (g *gossip) NotifyPingComplete(peer *memberlist.Node, _ time.Duration, payl
 // decodePeer decodes the announcement of a member. Its error is a *refusalError.
 func decodePeer(peer *memberlist.Node) (*announcement, error) {
 	a, err := decodeAnnouncement(peer.Name, gossipAddress(peer), peer.Meta)
+	if err == nil && a.revision < oldestRevision {
+		err = fmt.Errorf("it announces revision %d, and this node needs %d or later: upgrade it", a.revision, oldestRevision)
+	}
 	if err != nil {
 		return nil, &refusalError{Cause: causeMalformed, Name: peer.Name, Detail: err.Error()}
 	}

@@ -68,11 +68,11 @@ func (p testIdentity) sign(b []byte) []byte { return ed25519.Sign(p.key, b) }
 
 // says returns a signed announcement.
 func (p testIdentity) says(name string, at netip.AddrPort, seq uint64, addresses ...string) *announcement {
-	a := &announcement{name: name, gossip: at, id: p.id, addresses: addresses, seq: seq}
+	a := &announcement{name: name, gossip: at, id: p.id, addresses: addresses, seq: seq, revision: currentRevision}
 	a.signature = p.sign(a.statement())
 	return a
 }
 
 func plainSays(id transport.VatID, name string, seq uint64) *announcement {
-	return &announcement{name: name, gossip: loopback, id: id, seq: seq}
+	return &announcement{name: name, gossip: loopback, id: id, seq: seq, revision: currentRevision}
 }

@@ -42,7 +42,7 @@ struct Announcement {
   # meets a copy of itself, that is, another process with the same key. The copy with the smaller number stays.
 
   revision @5 :UInt8;
-  # Rises with each release, so that members can refuse one that is too old. 506e0d5b announces 1, and later commits 2.
+  # Rises with each release, so that members can refuse one that is too old. 40003adb announces 2, and later commits 3.
   # The signature doesn't cover it.
 }
 

@@ -1,6 +1,6 @@
 package errcode
 
-// These parts of error texts are protocol: nodes and pages, also those of 506e0d5b, send them without a code, and decide what to
+// These parts of error texts are protocol: nodes and pages, also those of 40003adb, send them without a code, and decide what to
 // do by them. Never reword one, and give a new error a Code instead.
 const (
 	// LimitText precedes the name of a limit. A watch that fails as overloaded with this text is retried.

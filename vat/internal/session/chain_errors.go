@@ -13,7 +13,7 @@ import (
 
 // inherit returns the error of c, whose target is broken with err. A local caller sees that for itself.
 func (c *Call) inherit(err error) error {
-	if c.From == nil || !c.From.has(Chains) {
+	if c.From == nil || !c.From.has(Vatwork) {
 		return err
 	}
 	e := *exception(err)
@@ -23,7 +23,7 @@ func (c *Call) inherit(err error) error {
 
 // exceptionFor returns e as the peer gets it in a Return.
 func (s *Session) exceptionFor(e *rpc.Exception) *rpc.Exception {
-	if !e.IsInherited || !s.has(Chains) {
+	if !e.IsInherited || !s.has(Vatwork) {
 		return e
 	}
 	marked := *e

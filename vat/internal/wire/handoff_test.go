@@ -10,7 +10,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// The fields of the feature chains survive a round trip, and are where vatnet.capnp has them.
+// The fields for short handoffs survive a round trip, and are where vatnet.capnp has them.
 func TestChainsAgreeWithGeneratedCode(t *testing.T) {
 	written := func(m rpc.Message) rpccp.Message {
 		t.Helper()
