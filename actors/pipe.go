@@ -3,6 +3,8 @@ package actors
 import (
 	"capnproto.org/go/capnp/v3"
 	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/vatwork/vatwork/internal/base/syncutil"
 )
 
 // An Answer is the first result of a generated client method. Struct waits for the results of the call.
@@ -28,6 +30,7 @@ func PipeTo[R any](system *actor.ActorSystem, to *actor.PID, answer Answer[R], r
 		panic("actors: PipeTo: message is nil")
 	}
 	go func() {
+		defer syncutil.LogPanic(system.Logger(), "the function of PipeTo")
 		defer release()
 		if msg := message(answer.Struct()); msg != nil {
 			system.Root.Send(to, msg)

@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/internal/base/admitctx"
 	"github.com/vatwork/vatwork/internal/base/clientmark"
 	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
 )
 
 // A RefusedError reports that Config.Admit refused a peer.
@@ -25,13 +26,17 @@ func (e *RefusedError) Error() string {
 
 func (e *RefusedError) Unwrap() error { return e.Reason }
 
+var errAdmitPanicked = errors.New("the function Admit panicked")
+
 // admitted asks Admit about peer. Its error is a *RefusedError.
-func (c Config) admitted(ctx context.Context, peer VatID) error {
+func (c Config) admitted(ctx context.Context, peer VatID) (err error) {
 	if c.Admit == nil {
 		return nil
 	}
+	err = &RefusedError{peer, errAdmitPanicked}
+	defer syncutil.LogPanic(c.Logger, "Config.Admit")
 	if err := c.Admit(ctx, peer); err != nil {
-		return &RefusedError{peer, err}
+		return &RefusedError{peer, errcode.Safe(err)}
 	}
 	return nil
 }

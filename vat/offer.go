@@ -1,14 +1,18 @@
 package vat
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // An offer is the bootstrap capability of a vat, whichever field of Config it came from. The zero offer has none.
@@ -42,18 +46,30 @@ func (v *Vat) newOffer(cfg *Config) (offer, error) {
 	switch {
 	case cfg.OfferBy != nil:
 		object, err := cfg.OfferBy(v)
+		if err == nil {
+			err = gocapnp.CheckPublished(object)
+		}
 		if err != nil {
 			return offer{}, fmt.Errorf("vat: Config.OfferBy: %w", err)
 		}
 		return v.share(engine.RefIn(object).Keep(v.engine())), nil
 	case cfg.OfferFor != nil:
-		return offer{perPeer: func(peer transport.VatID) graph.Destination {
-			return engine.RefIn(cfg.OfferFor(peer)).Offered(v.k.Local.Engine)
-		}}, nil
+		return offer{perPeer: v.offerFor(cfg.OfferFor)}, nil
 	case cfg.Offer != nil:
 		return v.share(engine.RefIn(cfg.Offer).Keep(v.engine())), nil
 	}
 	return v.newClientOffer(cfg)
+}
+
+// offerFor adapts a function that chooses each peer's object. The result runs in a turn.
+func (v *Vat) offerFor(choose func(transport.VatID) ref.Object) func(transport.VatID) graph.Destination {
+	return func(peer transport.VatID) graph.Destination {
+		object := choose(peer)
+		if err := gocapnp.CheckPublished(object); err != nil {
+			return &graph.Broken{Err: fault.ExceptionOf(err)}
+		}
+		return engine.RefIn(object).Offered(v.engine())
+	}
 }
 
 // newClientOffer is like newOffer, for the fields that take clients of capnpc-go's code.
@@ -61,6 +77,11 @@ func (v *Vat) newClientOffer(cfg *Config) (offer, error) {
 	switch {
 	case cfg.Serve != nil:
 		client, err := cfg.Serve(v)
+		if err == nil {
+			if err = gocapnp.CheckPublished(client); err != nil {
+				client.Release()
+			}
+		}
 		if err != nil {
 			return offer{}, fmt.Errorf("vat: Config.Serve: %w", err)
 		}
@@ -93,6 +114,9 @@ func (c Config) validateOffer() error {
 	if len(fields) > 1 {
 		slices.Sort(fields)
 		return fmt.Errorf("vat: Config has both %s: give it one", strings.Join(fields, " and "))
+	}
+	if err := cmp.Or(gocapnp.CheckPublished(c.Offer), gocapnp.CheckPublished(c.Bootstrap)); err != nil {
+		return fmt.Errorf("vat: Config.%s: %w", fields[0], err)
 	}
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/peers"
@@ -59,9 +58,7 @@ func (v *Vat) ServeTwoPartyWith(l net.Listener, o TwoPartyOptions) error {
 	gocapnp.InspectServers()
 	terms := peers.Listener{IsTrusted: o.Trusted}
 	if o.OfferFor != nil {
-		terms.Offer = func(peer transport.VatID) graph.Destination {
-			return engine.RefIn(o.OfferFor(peer)).Offered(v.engine())
-		}
+		terms.Offer = v.offerFor(o.OfferFor)
 	} else if o.BootstrapFor != nil {
 		terms.Offer = func(peer transport.VatID) graph.Destination { return v.k.Local.Offer(o.BootstrapFor, peer) }
 	}

@@ -216,7 +216,7 @@ func (h *Host) stopError(reason error) error {
 	if reason == nil {
 		return errcode.Failed((*stoppedError)(h), errcode.Stopped)
 	}
-	return errcode.Failed(errcode.Errorf("%s has stopped: %w", h.privateName(), reason), errcode.Stopped)
+	return errcode.Failed(errcode.Errorf("%s has stopped: %w", h.privateName(), errcode.Safe(reason)), errcode.Stopped)
 }
 
 // Restart replaces the current instance, without backoff and outside of the restart budget. Later calls run on the next

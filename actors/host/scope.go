@@ -63,6 +63,7 @@ func (s *Scope) Host() *Host { return s.instance.host }
 
 // FailStart makes the running call of Config.Produce fail with err.
 func (s *Scope) FailStart(err error) {
+	err = errcode.Safe(err)
 	s.Host().mu.Lock()
 	defer s.Host().mu.Unlock()
 	s.startErr = err

@@ -58,3 +58,6 @@ type Outlasting interface {
 	// Self returns the reference for vat.Self, unless the actor's own will do. The caller must release it.
 	Self() (_ ref.Ref, has bool)
 }
+
+// CheckPublished returns an error if x must not be offered to other programs, because they would bypass its client interceptors.
+func CheckPublished[C ref.Kind](x C) error { return gocapnp.CheckPublished(x) }

@@ -3,6 +3,7 @@ package syncutil
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -17,6 +18,13 @@ func PanicAttrs(reason any) []any {
 		attrs = append(attrs, "at", site)
 	}
 	return append(attrs, "stack", string(debug.Stack()))
+}
+
+// LogPanic recovers from a panic in the program's code, and logs it. It must be deferred directly.
+func LogPanic(log *slog.Logger, what string) {
+	if reason := recover(); reason != nil {
+		log.Error(what+" panicked", PanicAttrs(reason)...)
+	}
 }
 
 // PanicSite returns the program's file and line at which the goroutine has panicked or called runtime.Goexit, or "" if it hasn't.

@@ -8,6 +8,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/base/osutil/clock"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/link"
 	"github.com/vatwork/vatwork/vat"
@@ -109,6 +110,7 @@ func (s *Store) callOnHost() {
 	s.tasks.Go(func() {
 		ctx, end := lease.Bind(s.running, l.Lost)
 		defer end(vat.ErrReturned)
+		defer syncutil.LogPanic(s.Logger, "Options.OnHost")
 		s.OnHost(ctx)
 	})
 }

@@ -21,7 +21,10 @@ var errNone = errors.New("the program gave no reason")
 // ExceptionOf converts err for the core. It drops the method names that go-capnp puts before errors of other vats, but keeps text that
 // the program has added. err may be nil: a program can reject a promise with nil, by mistake.
 func ExceptionOf(err error) *rpc.Exception {
-	err = cmp.Or(err, errNone)
+	if e, ok := err.(*rpc.Exception); ok {
+		return e
+	}
+	err = errcode.Safe(cmp.Or(err, errNone))
 	if e, ok := withoutAnnotations(err).(*rpc.Exception); ok {
 		return e
 	}
@@ -153,7 +156,7 @@ func DetailsOf(err error) []rpc.Detail {
 // CallerError returns the error of a call whose caller's context has ended. It wraps the error of the context and its cause, and has the
 // type of the cause. A cause that is disconnected, such as a shutdown, is not the choice of the caller, so the text does not blame it.
 func CallerError(ctx context.Context) error {
-	cause := MayHaveRun(cmp.Or(context.Cause(ctx), ctx.Err())) // In an errgroup, the cause is the error of another call.
+	cause := MayHaveRun(errcode.Safe(cmp.Or(context.Cause(ctx), ctx.Err()))) // In an errgroup, the cause is the error of another call.
 	if err := ctx.Err(); err != nil && !errors.Is(cause, err) {
 		cause = fmt.Errorf("%w (%w)", cause, err)
 	}

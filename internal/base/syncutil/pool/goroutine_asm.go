@@ -2,7 +2,11 @@
 
 package pool
 
-import "math/bits"
+import (
+	"math/bits"
+	"runtime"
+	"slices"
+)
 
 const areGoroutinesReused = true
 
@@ -49,4 +53,38 @@ func findIDOffset() uintptr {
 		return 8 * uintptr(bits.TrailingZeros32(matches))
 	}
 	return 0
+}
+
+// isLockedToThread reports whether the calling goroutine has called runtime.LockOSThread more often than UnlockOSThread.
+func isLockedToThread() bool {
+	return lockOffset != 0 && wordAt(uintptr(CurrentGoroutine())+lockOffset) != 0
+}
+
+var lockOffset = findLockOffset()
+
+// findLockOffset searches a goroutine's descriptor for the word that is zero unless it is locked, and then points to its thread.
+// Another word always points there. It returns 0 if it finds none.
+func findLockOffset() uintptr {
+	const words = 40
+	found := make(chan uintptr)
+	go func() {
+		read := func() (all [words]uint64) {
+			for i := range all {
+				all[i] = wordAt(uintptr(CurrentGoroutine()) + 8*uintptr(i))
+			}
+			return all
+		}
+		before := read()
+		runtime.LockOSThread()
+		locked := read()
+		runtime.UnlockOSThread()
+		after, offset := read(), uintptr(0)
+		for i, word := range locked {
+			if word != 0 && before[i] == 0 && after[i] == 0 && slices.Contains(locked[:i], word) {
+				offset = 8 * uintptr(i)
+			}
+		}
+		found <- offset
+	}()
+	return <-found
 }

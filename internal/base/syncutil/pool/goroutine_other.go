@@ -12,3 +12,6 @@ func (g Goroutine) Identity() (slot uintptr, serial uint64) { return uintptr(g%(
 
 // ID returns the number that stack traces give g.
 func (g Goroutine) ID() uint64 { return uint64(g) }
+
+// isLockedToThread can't tell without the goroutine's descriptor.
+func isLockedToThread() bool { return false }

@@ -43,7 +43,7 @@ func (p *Runners) run(f func()) {
 	next := make(chan func(), 1)
 	for more := true; more; f, more = <-next {
 		f()
-		if !p.rest(next) {
+		if !Recycle() || !p.rest(next) {
 			return
 		}
 	}

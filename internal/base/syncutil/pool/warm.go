@@ -114,7 +114,9 @@ func (c *crew) work(job Job) {
 			job = c.take(next, true)
 		}
 		for ; job != nil; job = c.take(next, false) {
-			job.Do()
+			if job.Do(); !Recycle() {
+				return
+			}
 		}
 	}
 }
