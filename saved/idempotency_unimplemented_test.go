@@ -17,7 +17,7 @@ func TestKeyAfterUnimplemented(t *testing.T) {
 	atVenue(t, ServeOptions{}, func(v *venue) {
 		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
 			if text == "charge" {
-				return 0, b.count(ctx)
+				return 0, nil // The test counts its runs.
 			}
 			if _, err := boothAt(Node(ctx), "card-"+Key(ctx)).Say(ctx, "charge"); err != nil {
 				return 0, err

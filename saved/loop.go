@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/vatwork/vatwork/internal/core/capability"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // loop adapts an iteration that reads the store in pages, so that a method can write in its body.
@@ -19,6 +20,6 @@ func loop[T any](ctx context.Context, read func(context.Context) iter.Seq2[T, er
 			yield(none, err)
 			return
 		}
-		read(context.WithValue(withoutKey(ctx), capability.GateKey{}, nil))(yield)
+		read(context.WithValue(kernel.WithRerunnable(withoutKey(ctx), nil), capability.GateKey{}, nil))(yield)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
@@ -46,7 +47,7 @@ func TestHooksSeeMessageOnce(t *testing.T) {
 				}})
 				p.deploy("one", "shared", func(c *vatwork.Config) {
 					if strings.Contains(has, "hook") {
-						c.CallHooks = append(c.CallHooks, keyHook, func(ctx context.Context, _ vat.ClientCall) (context.Context, func(error)) {
+						c.CallHooks = append(c.CallHooks, func(ctx context.Context, _ vat.ClientCall) (context.Context, func(error)) {
 							seen.Add(1)
 							return vat.WithMetadata(ctx, "tenant", "7"), func(error) { ended.Add(1) }
 						})
@@ -107,7 +108,7 @@ func TestHooksAddLargeMetadata(t *testing.T) {
 		if call.Method.MethodName != "credit" {
 			return ctx
 		}
-		return vat.WithIdempotencyKey(vat.WithMetadata(ctx, "token", token), rand.Text()+strings.Repeat("k", 200))
+		return vat.WithMetadata(ctx, "token", token)
 	}
 	for _, set := range []func(*vatwork.Config){
 		func(c *vatwork.Config) {
@@ -164,49 +165,82 @@ func TestHooksForEarlierRelease(t *testing.T) {
 	})
 }
 
-// TestMessagesWithKeys sends messages with idempotency keys, some of which repeat.
-func TestMessagesWithKeys(t *testing.T) {
+// TestSendRefusesKey gives a message a key in each way. The write fails, unless the key is the random one of an interceptor's RetryWithKey.
+func TestSendRefusesKey(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		p := newPost(t, sim, scripts{})
+		p.deploy("one", "shared", func(c *vatwork.Config) {
+			c.ClientInterceptors = append(c.ClientInterceptors, func(ctx context.Context, _ vat.ClientCall, next func(context.Context) error) error {
+				switch Key(ctx) {
+				case "interceptor":
+					return next(vat.WithIdempotencyKey(ctx, "k"))
+				case "retrying":
+					return vat.RetryWithKey(ctx, next)
+				}
+				return next(ctx)
+			})
+		})
+		for _, sender := range []string{"function", "write", "interceptor", "retrying"} {
+			keyIn := func(ctx context.Context, place string) context.Context {
+				if sender != place {
+					return ctx
+				}
+				return vat.WithIdempotencyKey(ctx, "k")
+			}
+			err := p.in("shared/"+sender, func(ctx context.Context, w *wallet) error {
+				return Write(keyIn(ctx, "write"), Recipe(walletapi.Funds{Cents: -1}), Send(func(ctx context.Context) error {
+					return w.At("shared/shop").Refund(keyIn(ctx, "function"), 1)
+				}))
+			})
+			if sender == "retrying" {
+				p.check(err)
+			} else if p.wantCents("shared/"+sender, 0); !errors.Is(err, InvalidArgument) || !strings.Contains(err.Error(), "give the key to the call") {
+				t.Errorf("%s: the write = %v", sender, err)
+			}
+		}
+		p.awaitDelivery(0)
+		p.wantCents("shared/shop", 1)
+	})
+}
+
+// TestStoredMessagesKeepKeys delivers messages with idempotency keys, as earlier releases have stored them. Some keys repeat.
+func TestStoredMessagesKeepKeys(t *testing.T) {
 	atPost(t, func(p *post) {
 		var runs atomic.Int64
-		p.scripts["flaky"] = func(ctx context.Context, w *wallet) error {
+		p.scripts[""] = func(ctx context.Context, w *wallet) error {
 			if runs.Add(1) < 3 {
 				return errors.New("not yet")
 			}
 			return addCent(ctx, w)
 		}
-		p.scripts["add"] = addCent
-		send := func(from, key, script string, want int64) {
+		run, number := walletapi.WalletMethods(nil, nil)[4].Method, uint64(0)
+		deliver := func(key string, want int64) {
 			t.Helper()
-			p.check(p.in(from, func(ctx context.Context, w *wallet) error {
-				return Write(ctx, Send(func(ctx context.Context) error { return w.At("shared/b").Run(vat.WithIdempotencyKey(ctx, key), script) }))
-			}))
-			p.awaitDelivery(time.Minute)
+			body, err := ref.Marshal(&storeapi.Message{
+				Sender: "a", Kind: "shared", Key: "b", InterfaceID: run.InterfaceID, Ordinal: run.MethodID, Params: make([]byte, 8),
+				Metadata: []string{capability.IdempotencyHeader, key}, HasPassedHooks: true,
+			})
+			p.check(err)
+			number++
+			_, err = p.host("one").Deliver(p.Context(), "shared", "b", "old", 0, []storeapi.Envelope{{Number: number, Message: body}})
+			p.check(err)
 			p.wantCents("shared/b", want)
 		}
-		if p.at("shared/b").Run(vat.WithIdempotencyKey(p.Context(), "k"), "flaky") == nil {
+		if p.at("shared/b").Run(vat.WithIdempotencyKey(p.Context(), "k"), "") == nil {
 			t.Error("the first call has succeeded")
 		}
-		send("shared/a", "k", "flaky", 1) // Neither the call's error nor its own counts.
-		send("shared/c", "k", "add", 1)
+		deliver("k", 0)
+		deliver("k", 1) // Neither the call's error nor a message's counts.
+		deliver("k", 1)
 		p.sim.Restart("one")
-		send("shared/a", "k", "flaky", 1)
-		long := strings.Repeat("k", 10_000)
-		send("shared/a", long, "add", 2)
-		send("shared/a", long, "add", 2)
-		send("shared/a", "", "add", 3)
-		send("shared/a", "", "add", 4)
-		for range 2 { // The key of a whole write
-			p.check(p.in("shared/a", func(ctx context.Context, w *wallet) error {
-				return Write(vat.WithIdempotencyKey(ctx, "write"), sendScript(w.At("shared/b"), "add", 2), sendScript(w.At("shared/b"), "add", 1))
-			}))
-		}
-		p.awaitDelivery(time.Minute)
-		p.wantCents("shared/b", 7)
+		p.wantCents("shared/b", 1)
+		deliver("k", 1)
+		deliver("other", 2)
 	})
 }
 
-// TestForwardedMetadataIsNoKey has a hook pass on all metadata of calls that have an idempotency key. Only a key that the sender
-// sets itself drops messages.
+// TestForwardedMetadataIsNoKey has a hook pass on all metadata of calls that have an idempotency key. Send neither refuses that key,
+// nor drops messages because of it.
 func TestForwardedMetadataIsNoKey(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		p := newPost(t, sim, scripts{"add": addCent})
@@ -219,9 +253,7 @@ func TestForwardedMetadataIsNoKey(t *testing.T) {
 			})
 		})
 		p.scripts["pay"] = func(ctx context.Context, w *wallet) error {
-			return Write(ctx, sendScript(w.At("shared/b"), "add", 2), Send(func(ctx context.Context) error {
-				return errors.Join(w.At("shared/c").Refund(vat.WithIdempotencyKey(ctx, "order"), 1), w.At("shared/c").Refund(vat.WithIdempotencyKey(ctx, "own"), 10))
-			}))
+			return Write(ctx, sendScript(w.At("shared/b"), "add", 2), sendScript(w.At("shared/c"), "add", 1))
 		}
 		for _, sender := range []string{"shared/x", "shared/y"} {
 			p.check(p.at(sender).Run(vat.WithIdempotencyKey(p.Context(), "order"), "pay"))
@@ -229,7 +261,7 @@ func TestForwardedMetadataIsNoKey(t *testing.T) {
 		p.check(p.tell("shared/a", "shared/z", "pay", 1))
 		p.awaitDelivery(time.Minute)
 		p.wantCents("shared/b", 6)
-		p.wantCents("shared/c", 11)
+		p.wantCents("shared/c", 3)
 	})
 }
 

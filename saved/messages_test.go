@@ -187,7 +187,7 @@ func TestSendContext(t *testing.T) {
 			return addCent(ctx, w)
 		}
 		p.check(p.in("shared/a", func(ctx context.Context, w *wallet) error {
-			ctx, cancel := context.WithTimeout(vat.WithIdempotencyKey(ctx, "the write's"), 0)
+			ctx, cancel := context.WithTimeout(ctx, 0)
 			defer cancel()
 			var kept context.Context
 			err := Write(ctx, Send(func(ctx context.Context) error {

@@ -67,21 +67,6 @@ func TestRetryRunsOnStoredState(t *testing.T) {
 	}, "file", "shared")
 }
 
-// TestFailedReminderKeepsItsWrites counts attempts in the state, and gives up after three.
-func TestFailedReminderKeepsItsWrites(t *testing.T) {
-	atDepots(t, func(d *depot) {
-		d.remind("a", func(ctx context.Context, p *purse) error {
-			if err := p.add(ctx, 1); err != nil || p.Cents == 3 {
-				return err
-			}
-			p.Cents += 100
-			return errAuditDown
-		})
-		time.Sleep(10 * time.Second)
-		d.wantCents("a", 3)
-	}, "file")
-}
-
 // TestFailuresThatKeepTheInstance has those that nobody retries, and those that an outsider can cause at will.
 func TestFailuresThatKeepTheInstance(t *testing.T) {
 	atDepots(t, func(d *depot) {

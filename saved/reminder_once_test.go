@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -35,6 +36,11 @@ func TestReminderWritesOnce(t *testing.T) {
 			"message": func(ctx context.Context, p *purse) error {
 				return StartWrite(ctx, Send(func(ctx context.Context) error { return purses.At(Node(ctx), Key(ctx)).Run(ctx, fee) }))
 			},
+			"Write": func(ctx context.Context, p *purse) error {
+				p.Cents++
+				return Write(ctx, Recipe(p.Funds))
+			},
+			"only another reminder": func(ctx context.Context, _ *purse) error { return StartWrite(ctx, Reminder(fee, Now(ctx))) },
 			"slow": func(ctx context.Context, p *purse) error {
 				defer time.Sleep(50 * time.Millisecond)
 				return p.add(ctx, 1)
@@ -79,30 +85,70 @@ func TestReminderAfterFailedCommit(t *testing.T) {
 	}, "shared")
 }
 
-// TestReminderGoesOnAfterItsWrite runs for long. Its write must not stay off the disk, nor hold up other calls.
+// TestReminderGoesOnAfterItsWrite books a fee, and then does something else in its first attempt. The fee is booked once.
 func TestReminderGoesOnAfterItsWrite(t *testing.T) {
 	atDepots(t, func(d *depot) {
-		job := func(ctx context.Context, p *purse) error {
-			err := p.add(ctx, 1, EmitBytes([]byte("begun")))
-			vat.Go(ctx)
-			time.Sleep(5 * time.Second)
-			return err
+		isRefused := func(err error) error {
+			fixture.WantError(d.T, err, "the method can't handle a reminder")
+			return nil
 		}
-		d.remind("called", job)
-		d.remind("alone", job)
-		time.Sleep(1100 * time.Millisecond)
-		began := time.Now()
-		if d.wantCents("called", 1); time.Since(began) > 50*time.Millisecond {
-			d.Errorf("a call has waited for %v", time.Since(began))
-		}
-		for _, err := range FollowKey(d.Context(), d.host(), purses.Name(), "alone", "") {
-			if err != nil || time.Since(began) > 2*time.Second {
-				d.Errorf("the event has come after %v: %v", time.Since(began), err)
+		for key, then := range map[string]script{
+			"error": func(context.Context, *purse) error { return errors.New("the mail server is down") },
+			"panic": func(context.Context, *purse) error { panic("the mail server is down") },
+			"call":  func(ctx context.Context, _ *purse) error { _, err := d.at("mailer").Read(ctx); return isRefused(err) },
+			"Sync":  func(ctx context.Context, _ *purse) error { return isRefused(Sync(ctx)) },
+			"slow":  func(context.Context, *purse) error { time.Sleep(11 * time.Second); return nil },
+			"slow error beside a call": func(ctx context.Context, _ *purse) error {
+				vat.Go(ctx)
+				go d.at(Key(ctx)).Read(d.Context())
+				time.Sleep(3 * time.Second)
+				return errAuditDown
+			},
+		} {
+			for _, schedulesFirst := range []bool{false, true} {
+				key, runs := fmt.Sprint(key, schedulesFirst), 0
+				d.remind(key, func(ctx context.Context, p *purse) error {
+					if rem, _ := activation.ReminderOf(ctx); schedulesFirst {
+						d.check(StartWrite(ctx, Reminder(rem.Name, Now(ctx).Add(time.Hour))))
+					}
+					p.Cents++
+					if err := Write(ctx, Recipe(p.Funds)); err != nil {
+						return err
+					}
+					if runs++; runs > 1 {
+						return nil
+					}
+					return then(ctx, p)
+				})
+				time.Sleep(15 * time.Second)
+				if d.wantCents(key, 1); runs != 2 {
+					d.Errorf("%s: the reminder has run %d times, want 2", key, runs)
+				}
 			}
-			break
 		}
-		time.Sleep(10 * time.Second)
-		d.wantCents("alone", 1)
+	}, "file")
+}
+
+// TestReminderSchedulesFirst sets reminders, and goes on. That write commits, whatever follows.
+func TestReminderSchedulesFirst(t *testing.T) {
+	atDepots(t, func(d *depot) {
+		fee := d.script(addOne)
+		for key, then := range map[string]script{
+			"call":  func(ctx context.Context, _ *purse) error { _, err := d.at("mailer").Read(ctx); return err },
+			"error": func(context.Context, *purse) error { return errors.New("the mail server is down") },
+			"slow":  func(ctx context.Context, _ *purse) error { vat.Go(ctx); time.Sleep(12 * time.Second); return nil },
+		} {
+			runs := 0
+			d.remind(key, func(ctx context.Context, p *purse) error {
+				if runs++; runs > 1 {
+					return nil
+				}
+				return cmp.Or(StartWrite(ctx, Reminder(fee, Now(ctx).Add(2*time.Second))), then(ctx, p))
+			})
+			time.Sleep(4 * time.Second)
+			d.wantCents(key, 1)
+		}
+		time.Sleep(12 * time.Second)
 	}, "file")
 }
 

@@ -109,7 +109,6 @@ func TestReminderCallsItsObject(t *testing.T) {
 		"another reminder": {1, func(ctx context.Context) error {
 			return thenWait(saved.Write(ctx, saved.Reminder("withdraw", saved.Due(ctx))))
 		}},
-		"durable message": {1, func(ctx context.Context) error { return thenWait(saved.Write(ctx, saved.Send(call("a", "close")))) }},
 		"goroutine after the attempt": {1, func(ctx context.Context) error {
 			a := self(ctx)
 			time.AfterFunc(100*time.Millisecond, func() { _ = a.Run(context.WithoutCancel(ctx), "close") })

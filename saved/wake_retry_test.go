@@ -149,7 +149,7 @@ func TestWakeRetried(t *testing.T) {
 		{"the retry sets another time", [][]step{{after(5 * m), fail}, {after(m)}}, nil, []time.Duration{0, s, m + s}},
 		{"the retry removes the time", [][]step{{after(5 * m), fail}, {never}}, nil, []time.Duration{0, s}},
 		{"the retry removes the object", [][]step{{after(5 * m), fail}, {remove}}, nil, []time.Duration{0, s}},
-		{"removed before the failure", [][]step{{after(5 * m), remove, fail}}, nil, []time.Duration{0}},
+		{"the failure drops a removal", [][]step{{after(5 * m), remove, fail}}, nil, []time.Duration{0, s, 5 * m}},
 		{"no next time", [][]step{{never, fail}}, nil, []time.Duration{0, s}},
 		{"a next time before the retry", [][]step{{after(s / 4), fail}, {fail}}, nil, []time.Duration{0, s / 4, s/4 + 2*s}},
 		{"always now", [][]step{{after(0), fail}, {after(0), fail}, {after(0), fail}}, nil, []time.Duration{0, s, 3 * s, 7 * s}},

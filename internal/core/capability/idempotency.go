@@ -11,6 +11,14 @@ import (
 // IdempotencyHeader names the metadata that holds a call's idempotency key. An empty value means that the call has none.
 const IdempotencyHeader = "vatwork-idempotency-key"
 
+// FirstTryHeader names the metadata of a call in vat.RetryWithKey that is certainly no retry. If the object already has its
+// key, the caller has made two calls of the method, and the second fails as KeyUnsupported with the text SecondCall.
+const (
+	FirstTryHeader = "vatwork-first-try"
+	SecondCall     = "the function of RetryWithKey has already called this method of the object, and a second call would count as a retry: " +
+		"give each call its own RetryWithKey"
+)
+
 // MaxKeyBytes bounds an idempotency key.
 const MaxKeyBytes = 256
 
@@ -72,6 +80,8 @@ type KeyedCall interface {
 	MetadataDigest() string
 	// Forwarders returns the durable objects that have passed the key on.
 	Forwarders() Forwarders
+	// IsFirstTry reports whether the call has FirstTryHeader.
+	IsFirstTry() bool
 	// Delivery returns the value of DeliveryHeader, or "".
 	Delivery() string
 	// Method returns the ids of the interface and of the method.

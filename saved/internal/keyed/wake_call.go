@@ -71,17 +71,14 @@ func (r *record) BeginReminder(ctx context.Context, name string) (due time.Time,
 	return rem.due(), end, nil
 }
 
-// RunReminder is for activation.WithWake. It holds the changes of StartWrite as for an outsider's key, so that they can commit together
-// with the end of the reminder. A fault between two commits would repeat them.
+// RunReminder is for activation.WithWake. It holds the method's writes as for a message, and commits them together
+// with the end of the reminder, so that they take effect once.
 func (o *object) RunReminder(ctx context.Context, name string, method func(context.Context) error) error {
 	c := &onceCall{object: o, activation: activation.Of(ctx)}
 	c.flush = func() { c.flushEarly(ctx) }
 	return c.run(ctx, method, func(failure error) error {
 		if failure != nil {
-			c.flush() // The method may have scheduled its next run, or counted the attempt.
-			c.finish()
-			activation.MarkDirty(ctx) // Its retries must not add up.
-			return failure
+			return c.discard(ctx, failure)
 		}
 		held := c.finish()
 		if held == nil {
@@ -90,7 +87,7 @@ func (o *object) RunReminder(ctx context.Context, name string, method func(conte
 		return c.activation.StartWrite(ctx, func(ended func(error)) (*commit.Write, error) {
 			c.activation.Committing()
 			held.reminders, held.ended = append(held.reminders, o.ending(name, held.reminders)), ended
-			if c.removes { // A goroutine of the method has called Remove.
+			if c.removes {
 				c.activation.Removing(ctx)
 				return nil, o.remove(ctx, held)
 			}

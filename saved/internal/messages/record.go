@@ -3,7 +3,6 @@ package messages
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strings"
@@ -48,7 +47,6 @@ type Outgoing struct {
 // Record runs the function of a Send in the method with ctx, and appends its calls to the messages of the same write.
 func (c *Courier) Record(ctx context.Context, sender string, earlier []Outgoing, calls func(context.Context) error) ([]Outgoing, error) {
 	r := &Recorder{courier: c, ctx: ctx, sender: sender, trace: meter.TraceOf(ctx), messages: earlier}
-	r.outerKey, _ = ctx.Value(capability.OutgoingKey{}).(string)
 	err := c.Router.Recording(func() error {
 		return activation.Recording(ctx, func() error { return calls(withRecorder(ctx, r)) })
 	})
@@ -69,18 +67,15 @@ type Recorder struct {
 	sender  string          // its key
 	trace   meter.Trace
 
-	// outerKey is the idempotency key of the write's own context. It identifies the write, so messages that inherit it are
-	// duplicates of those of an earlier write, and not of each other.
-	outerKey string
-
 	mu       sync.Mutex // guards the fields below
 	messages []Outgoing
-	err      error                 // The first error fails the write, even if the program ignores it.
-	counts   map[route.Address]int // of the first messages, by receiver; see deriveKeyLocked
-	counted  int
+	err      error // The first error fails the write, even if the program ignores it.
 }
 
 var errInSend = errors.New("saved: Send: its function can only record calls: read entries before the write")
+
+var errKey = storeapi.Refuse(storeapi.InvalidArgument, "a message can't have an idempotency key: it takes effect once for each write, "+
+	"so give the key to the call whose method makes the write")
 
 func (r *Recorder) Sync() error { return errInSend }
 
@@ -104,18 +99,17 @@ func (r *Recorder) encodeLocked(call capability.RecordedCall) (Outgoing, error) 
 	to, isDurable := route.AddressOf(call)
 	metadata, key := splitKey(call.Metadata)
 	if key != call.Key && (key == "" || key == vat.Metadata(r.ctx)[capability.IdempotencyHeader]) {
-		// The program passes on all metadata of the sender's own call. That key doesn't make its messages duplicates.
+		// The program passes on all metadata of the sender's own call. That key isn't meant for the message.
 		key = call.Key
 	}
-	if key != "" && key == r.outerKey {
-		key = r.deriveKeyLocked(to)
-	}
-	metadata, err := r.complete(call.Own, metadata, key)
+	metadata, err := r.complete(call.Own, metadata)
 	switch kind := r.courier.Kinds[to.Kind]; {
 	case call.Err != nil:
 		err = call.Err
 	case !isDurable:
 		err = storeapi.Refuse(storeapi.InvalidArgument, "the receiver is not a durable object: get it from DurableKind.At, with a valid kind and key (1 to %d bytes), or make an ordinary call from a reminder", route.MaxKeyBytes)
+	case capability.IsStableKey(key): // The random key of an interceptor's RetryWithKey promises nothing that a message lacks.
+		err = errKey
 	case call.HasResults:
 		err = errors.New("the method has results: use one without, and let it reply with a Send of its own")
 	case call.HasReferences:
@@ -137,23 +131,8 @@ func (r *Recorder) encodeLocked(call capability.RecordedCall) (Outgoing, error) 
 	return m, err
 }
 
-// deriveKeyLocked returns the key of the write's next message to an object.
-func (r *Recorder) deriveKeyLocked(to route.Address) string {
-	if r.counts == nil {
-		r.counts = map[route.Address]int{}
-	}
-	for ; r.counted < len(r.messages); r.counted++ {
-		r.counts[r.messages[r.counted].To]++
-	}
-	if n := r.counts[to]; n > 0 {
-		return fmt.Sprint(r.outerKey, "#", n)
-	}
-	return r.outerKey
-}
-
-// complete adds the sender's trace and an idempotency key, which may be "", to a message's metadata. own is the part that
-// hooks haven't added.
-func (r *Recorder) complete(own, all []string, key string) ([]string, error) {
+// complete adds the sender's trace to a message's metadata. own is the part that hooks haven't added.
+func (r *Recorder) complete(own, all []string) ([]string, error) {
 	switch {
 	case r.trace.HasIDs():
 		all = append(all, r.trace.Headers()...)
@@ -164,12 +143,6 @@ func (r *Recorder) complete(own, all []string, key string) ([]string, error) {
 	if !fits(own, maxMetadata, maxMetadataBytes) || !fits(all, maxWithHooks, maxBytesWithHooks) {
 		return nil, storeapi.Refuse(storeapi.LimitExceeded, "too much metadata: a message can have %d keys and %d bytes, or %d and %d with its trace and what hooks add",
 			maxMetadata, maxMetadataBytes, maxWithHooks, maxBytesWithHooks)
-	}
-	if len(key) > capability.MaxKeyBytes {
-		key = fmt.Sprintf("%x", sha256.Sum256([]byte(key)))
-	}
-	if key != "" {
-		all = append(all, capability.IdempotencyHeader, key)
 	}
 	return all, nil
 }

@@ -109,9 +109,10 @@ func (c *Call) adoptContext(ctx context.Context) {
 		ctx = context.WithValue(ctx, capability.GateKey{}, page)
 	}
 	own, options := c.options, callctx.OptionsOf(ctx)
-	if options != own && (own.Streams != nil || own.Sent != nil || options.IsOneWay != own.IsOneWay) {
+	if options != own && (own.Streams != nil || own.Sent != nil || own.Rerunnable != nil || options.IsOneWay != own.IsOneWay) {
 		ctx = callctx.WithOptions(ctx, func(o *callctx.Options) {
 			o.Streams, o.Sent, o.IsOneWay, o.IsTry = own.Streams, own.Sent, own.IsOneWay, own.IsTry
+			o.Rerunnable = own.Rerunnable
 		})
 		options = callctx.OptionsOf(ctx)
 	}

@@ -161,7 +161,8 @@ func (t *Topic[T]) deliverEach(ctx context.Context, s *subscriber, keep int, del
 func (t *Topic[T]) subscribe(ctx context.Context, s *subscriber, keep int, run func(ctx, delivery context.Context) error) error {
 	var delivery context.Context
 	s.ctx = ctx
-	delivery, s.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	// The values come from their publishers, so they are no nested calls of the subscriber.
+	delivery, s.cancel = context.WithCancelCause(context.WithoutCancel(callctx.WithRerunnable(ctx, nil)))
 	defer s.drop(engine.ErrReturned)
 	if !t.add(s, keep) {
 		return exc.New(exc.Overloaded, "", fmt.Sprintf("the topic has %d subscribers, and allows no more", maxSubscribers))
