@@ -6,7 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/control/benchmark"
-	"github.com/vatwork/vatwork/internal/core/builtincall"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/trace"
 )
@@ -16,9 +16,9 @@ import (
 type traceFilter struct {
 	isInternal func(capnp.Method) bool
 
-	questions memory[entry, builtincall.Kind] // of the program. IDs are reused, so each new question replaces or deletes its entry.
-	exports   memory[entry, struct{}]         // of the program; likewise
-	internal  memory[string, struct{}]        // the nonces of the runtime's forwarded calls
+	questions memory[entry, builtin.Kind] // of the program. IDs are reused, so each new question replaces or deletes its entry.
+	exports   memory[entry, struct{}]     // of the program; likewise
+	internal  memory[string, struct{}]    // the nonces of the runtime's forwarded calls
 }
 
 // An entry identifies a question or an export in the session with a peer.
@@ -46,15 +46,15 @@ func (f *traceFilter) admit(m *TracedMessage) (isShown bool) {
 	case "call":
 		isShown = f.admitCall(m, senders)
 	case "bootstrap":
-		f.questions.set(senders, builtincall.Ordinary, false)
+		f.questions.set(senders, builtin.Ordinary, false)
 	case "provide", "accept":
 		isShown = true
-		f.questions.set(senders, builtincall.Ordinary, true)
+		f.questions.set(senders, builtin.Ordinary, true)
 	case "thirdPartyAnswer": // The callee chooses the ID of the caller's question.
 		isShown = !f.internal.has(l.Nonce)
-		f.questions.set(receivers, builtincall.Ordinary, isShown)
+		f.questions.set(receivers, builtin.Ordinary, isShown)
 	case "return":
-		var kind builtincall.Kind
+		var kind builtin.Kind
 		kind, isShown = f.questions.get(receivers)
 		if outcome := kind.Outcome(l.Which, l.Error); outcome != "" {
 			l.Which, l.Error = outcome, ""
@@ -80,11 +80,11 @@ func (f *traceFilter) admit(m *TracedMessage) (isShown bool) {
 }
 
 func (f *traceFilter) admitCall(m *TracedMessage, question entry) (isShown bool) {
-	kind, _ := builtincall.Classify(m.Line.Interface, m.Line.Method)
+	kind, _ := builtin.Classify(m.Line.Interface, m.Line.Method)
 	switch kind {
-	case builtincall.Marker, builtincall.Routing:
+	case builtin.Marker, builtin.Routing:
 		isShown = f.hasTarget(m)
-	case builtincall.Ordinary:
+	case builtin.Ordinary:
 		isShown = !f.isInternal(m.method) && !m.isEmptyBatch || slices.Contains(benchmarkLoad, m.method.InterfaceID)
 	}
 	f.questions.set(question, kind, isShown)

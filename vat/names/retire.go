@@ -99,7 +99,7 @@ func (r *Registry) keptOffer(q query) (_ offer, ok bool) {
 
 // These calls keep names working while a vat stops.
 func init() {
-	capability.DeclareClass(stop.Background, directoryapi.PeerMethods(nil, nil), "lookup", "describe", "watch", "claim", "tell", "get")
+	capability.DeclareClass(stop.Background, directoryapi.PeerMethods(nil, nil), "lookup", "describe", "watch", "claim", "tell")
 	capability.DeclareClass(stop.Background, directoryapi.PublicationMethods(nil, nil), "ended")
 	capability.DeclareClass(stop.Background, directoryapi.WatcherMethods(nil, nil), "changed")
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/core/builtincall"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/internal/node/dashboard/handoffs"
 	"github.com/vatwork/vatwork/vat/trace"
 )
@@ -57,9 +57,9 @@ func predicate(s handoffs.Step) string {
 
 func callWords(s handoffs.Step) string {
 	switch kind, method := kindOf(s.Line), calledMethod(s.Line); {
-	case kind == builtincall.Marker:
+	case kind == builtin.Marker:
 		return "sends a marker behind the earlier calls, to keep their order"
-	case kind == builtincall.Routing:
+	case kind == builtin.Routing:
 		return fmt.Sprintf("asks %s to %s %s", s.To, method, calledMethod(s.Question))
 	case s.ResultsTo == "thirdParty":
 		return fmt.Sprintf("forwards the call of %s to %s. The result is for %s", method, s.To, s.Recipient)
@@ -76,9 +76,9 @@ func returnWords(s handoffs.Step) string {
 	q, hasFailed := s.Question, s.Which == "exception" || s.Error != ""
 	isKept := len(q.Nonces) > 0
 	switch method := calledMethod(q); {
-	case kindOf(q) == builtincall.Marker && s.Which == "canceled":
+	case kindOf(q) == builtin.Marker && s.Which == "canceled":
 		return "drops the marker, which is no longer needed"
-	case kindOf(q) == builtincall.Marker && builtincall.Marker.Outcome(s.Which, s.Error) != "":
+	case kindOf(q) == builtin.Marker && builtin.Marker.Outcome(s.Which, s.Error) != "":
 		return "confirms that the calls before the marker have arrived"
 	case s.Which == "canceled":
 		return fmt.Sprintf("confirms that %s no longer needs an answer", s.To)
@@ -109,15 +109,15 @@ func returnWords(s handoffs.Step) string {
 	}
 }
 
-func kindOf(call trace.Line) builtincall.Kind {
-	kind, _ := builtincall.Classify(call.Interface, call.Method)
+func kindOf(call trace.Line) builtin.Kind {
+	kind, _ := builtin.Classify(call.Interface, call.Method)
 	return kind
 }
 
 // calledMethod returns the name of the method of a call, which may be zero.
 func calledMethod(call trace.Line) string {
-	switch kind, label := builtincall.Classify(call.Interface, call.Method); {
-	case kind == builtincall.Marker:
+	switch kind, label := builtin.Classify(call.Interface, call.Method); {
+	case kind == builtin.Marker:
 		return "the marker"
 	case label != "":
 		return label

@@ -61,11 +61,6 @@ func (c *CallContext) OrderedBy() uint32 {
 	return cmp.Or(c.Stream, c.Behind)
 }
 
-// FollowsStreams reports whether a call of m is the program's, and so counts as the call after a stream.
-func (m Method) FollowsStreams() bool {
-	return capability.BuiltinOf(m.Interface) == capability.NotBuiltin && !m.IsRuntime()
-}
-
 // Barrier is capability.Barrier. As a one-way message, it makes a pool finish its stream items before it begins later calls.
 var Barrier = Method{Interface: capability.Barrier.InterfaceID, Ordinal: capability.Barrier.MethodID}
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -95,7 +96,7 @@ func showMessage(m *rpc.Message) string {
 	add(m.Method == rpc.NoOp, "noOp")
 	add(m.Method == rpc.Arrival, "arrival")
 	add(m.Method == methods[1], "early")
-	add(m.Method.Ordinal == cycleOrdinal, "cycle test")
+	add(m.Method.Ordinal == builtin.CycleOrdinal, "cycle test")
 	add(m.ResultsTo != rpc.Caller, "results to %s", nameAt(m.ResultsTo, "caller yourself thirdParty"))
 	add(m.Kind == rpc.Return, "%s", nameAt(m.Returns, "results exception canceled resultsSentElsewhere takeFromOtherQuestion awaitFromThirdParty"))
 	add(m.Returns == rpc.TakeFromOtherQuestion, "%d", m.OtherQuestion)

@@ -1,6 +1,10 @@
 package session
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/vatwork/vatwork/internal/core/builtin"
+)
 
 // A refused marker would break its reference, so one that has no room waits in the vat that would send it. That is safe, because a
 // marker only has to follow the earlier calls, and its embargo holds the later ones.
@@ -21,7 +25,7 @@ type waitingMarker struct {
 }
 
 // isMarker reports whether q counts in probes. A Track doesn't, because it lasts as long as a call.
-func (q *question) isMarker() bool { return q.isProbe && isProbe(q.method()) }
+func (q *question) isMarker() bool { return q.isProbe && q.method().Is(builtin.Probe) }
 
 // hasRoomForMarker reports whether neither vat's limits would refuse a marker.
 func (s *Session) hasRoomForMarker() bool {

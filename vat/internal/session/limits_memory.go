@@ -1,6 +1,9 @@
 package session
 
-import "github.com/vatwork/vatwork/vat/internal/rpc"
+import (
+	"github.com/vatwork/vatwork/internal/core/builtin"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
 
 // All peers share Limits.PeerBytes, so one can run short through no fault of its own. That must not cost it its session, or the
 // references that it has. So the calls and results that would add table entries are refused first, and refusals leave none behind.
@@ -50,15 +53,24 @@ func (s *Session) countEntries() error {
 	return nil
 }
 
-// takeShare counts size bytes for a call of the peer, and reports whether they fit. A refused marker would break its reference, so
-// markers may exceed the share, an outsider's while it has few calls.
-func (s *Session) takeShare(call *Call, size int) bool {
-	if s.share.Take(size) {
+const maxOverdrawn = 128 << 10 // bytes of a peer's markers and revocations that don't fit into Limits.PeerBytes, except a node's small ones; beyond: overloaded
+
+// takeShare counts c, the charge of a call of the peer, and reports whether it fits. A refused marker would break its reference, and
+// a refused revocation would leave one working. So those may exceed the share.
+func (s *Session) takeShare(call *Call, c *charge) bool {
+	size := int(c.bytes)
+	switch {
+	case s.share.Take(size):
 		return true
+	case !call.Method.Is(builtin.Probe | builtin.Urgent):
+		return false
+	case s.isNode() && call.Size <= tinyPayload:
+	case c.account != 0, s.overdrawn.used.bytes+size > maxOverdrawn:
+		return false
+	default:
+		c.payer = &s.overdrawn
+		c.session, c.used.bytes = s, c.used.bytes+size
 	}
-	if call.isProbe() && call.Size <= tinyPayload && (s.isNode() || s.calls < entryStep) {
-		s.share.Add(size)
-		return true
-	}
-	return false
+	s.share.Add(size)
+	return true
 }

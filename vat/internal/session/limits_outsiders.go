@@ -15,7 +15,7 @@ type amount struct{ calls, bytes int }
 type payer struct {
 	session *Session
 	account rpc.Account // 0 for the peer
-	used    amount      // only of an outsider
+	used    amount      // only of an outsider, and of load.overdrawn
 
 	isStream bool // It has a two-party peer's stream items, which only leftToOthers limits.
 }

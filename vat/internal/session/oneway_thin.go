@@ -2,6 +2,7 @@ package session
 
 import (
 	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -150,7 +151,7 @@ func (s *Session) receiveThin(x *rpc.Short, bundle *rpc.Message) bool {
 	if bundle.Bundling != rpc.RegularBundle || export == nil || export.revoked != nil || export.proxied != 0 || !s.allowsThin() {
 		return false
 	}
-	if _, isObject := export.target.to.(*Object); !isObject || method.Ordinal == cycleOrdinal {
+	if _, isObject := export.target.to.(*Object); !isObject || method.Ordinal == builtin.CycleOrdinal {
 		return false
 	}
 	dest, route := beyondPasses(export.target.to, method, x.Route)

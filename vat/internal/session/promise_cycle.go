@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -18,10 +19,6 @@ const (
 	minCalls = 4  // how many calls a target gets before its vat looks for a cycle
 	minDepth = 16 // how many calls lead to a target before its vat looks for a cycle
 )
-
-// cycleOrdinal is the ordinal of all tests, which no method in a schema has. Objects answer that
-// they do not implement it. The interface is a random number for each test.
-const cycleOrdinal = 1<<16 - 1
 
 // A cycleState is what results inherit from the target that was called.
 type cycleState struct {
@@ -48,7 +45,7 @@ func (t *cycleTest) isRunning() bool { return t != nil && t.target != nil }
 
 // findCycle counts a call on t. Each time the count has doubled, it looks for a cycle through t.
 func (t *target) findCycle(method rpc.Method) {
-	if method.Ordinal == cycleOrdinal {
+	if method.Ordinal == builtin.CycleOrdinal {
 		return
 	}
 	t.calls++
@@ -64,7 +61,7 @@ func (t *target) findCycle(method rpc.Method) {
 	test := &cycleTest{t, binary.LittleEndian.Uint64(id[:]), v.NewResponse(nil)}
 	t.test = test
 	test.response.whenReturned(test.end)
-	t.Put(&Call{Method: rpc.Method{Interface: test.id, Ordinal: cycleOrdinal}, Results: test.response})
+	t.Put(&Call{Method: rpc.Method{Interface: test.id, Ordinal: builtin.CycleOrdinal}, Results: test.response})
 }
 
 // hasDoubled reports whether n is least, or has doubled since.
@@ -72,7 +69,7 @@ func hasDoubled(n, least uint32) bool { return n >= least && n&(n-1) == 0 }
 
 // breakCycle breaks the cycle through t if method belongs to a test that has come back there.
 func (s *Session) breakCycle(t *target, method rpc.Method) {
-	if t.test == nil || method.Ordinal != cycleOrdinal || method.Interface != t.test.id {
+	if t.test == nil || method.Ordinal != builtin.CycleOrdinal || method.Interface != t.test.id {
 		return
 	}
 	s.vat.Exceed("rings of promises")

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/core/builtincall"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 	"github.com/vatwork/vatwork/vat/trace"
 )
@@ -99,13 +99,13 @@ func (x *Log) causeOf(l trace.Line) (cause binding, isRecorded bool) {
 	case "call":
 		target := targetOf(l)
 		cause = x.bindings[target]
-		switch kind, _ := builtincall.Classify(l.Interface, l.Method); kind {
-		case builtincall.Ordinary:
+		switch kind, _ := builtin.Classify(l.Interface, l.Method); kind {
+		case builtin.Ordinary:
 			if target.isExport && !cause.isPromise { // Only the first call on a result continues its chain.
 				delete(x.bindings, target)
 			}
 			return cause, true
-		case builtincall.Marker, builtincall.Routing:
+		case builtin.Marker, builtin.Routing:
 			return cause, cause.chain.current() != nil
 		}
 		return cause, false

@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/core/builtincall"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/trace"
@@ -103,7 +103,7 @@ func (x *Log) named(m trace.Line, told methodNames) trace.Line {
 		m.Caps[i].Vat, m.Caps[i].Introducer, m.Caps[i].By = x.names.Vat(c.Vat), x.names.Vat(c.Introducer), names(c.By)
 	}
 	if name := told[methodKey(m)]; !x.nameMethod(&m) && name != "" {
-		if kind, _ := builtincall.Classify(m.Interface, m.Method); kind == builtincall.Ordinary { // Others have labels.
+		if kind, _ := builtin.Classify(m.Interface, m.Method); kind == builtin.Ordinary { // Others have labels.
 			m.Interface, m.Method = "", name
 		}
 	}
