@@ -21,7 +21,7 @@ func (s *Session) askBootstrap(response *Response, err error) {
 		return
 	}
 	if err == nil {
-		err = s.roomForQuestion(rpc.Bootstrap, rpc.Method{})
+		err = s.roomForQuestion(rpc.Method{})
 	}
 	if err != nil {
 		response.Fail(err)
