@@ -8,6 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/api/structid"
 	"github.com/vatwork/vatwork/internal/base/schema/types"
 )
 
@@ -19,6 +20,9 @@ func (x *inspector) decodeState(ctx context.Context, of schema.Node, recipe []by
 	root, err := storeapi.RootOf(recipe)
 	if err != nil {
 		return nil, false, fmt.Errorf("it is damaged: %w", err)
+	}
+	if id := structid.In(recipe); id != 0 && id != of.Id() && x.typeName == "" {
+		return nil, false, fmt.Errorf("it was written from the struct @%#x, not %s: to read it anyway, give --type", id, types.ScopedName(of))
 	}
 	schemas, unlock := x.lock(ctx)
 	schemas.ExactText = true
