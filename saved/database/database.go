@@ -121,6 +121,10 @@ type Ownership struct {
 	Alone  []string            // nodes that have set Presence.IsAlone
 	Kinds  map[string][]string // each node's Presence.Kinds; optional
 
+	// Members lists all participating nodes, including those that want no shards. It must lack this node if the node has lost its
+	// membership since the last Renew. It is optional, but without it, nodes don't notice others that have a different store.
+	Members []string
+
 	// Version increases when a node takes shards, and is the same for all nodes: for example, a count of acquisitions.
 	Version uint64
 

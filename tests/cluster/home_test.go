@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
@@ -80,8 +81,7 @@ func TestHostsFindHome(t *testing.T) {
 	c.wantRefused(c.nodes[0], "another node serves the kind")
 }
 
-// TestHostsTwoHomes starts two nodes that have never met, and both serve ledgers from their files. When they meet, one of them stops doing so, and says
-// that there are two files. Its callers then reach the other one.
+// TestHostsTwoHomes starts two nodes that have never met, and both serve ledgers from their files. When they meet, both refuse calls.
 func TestHostsTwoHomes(t *testing.T) {
 	c := newPair(t)
 	c.must(c.network.plug(1, false))
@@ -95,15 +95,13 @@ func TestHostsTwoHomes(t *testing.T) {
 	}
 	c.must(c.network.plug(1, true))
 	c.tell(c.nodes, order{Alive: 2})
-	for c.say(c.nodes[1], "together") != c.nodes[0].Name { // which was first
-	}
-	// The losing service closes asynchronously, after callers have moved. Until then, the node can't start a new one.
-	for end := time.Now().Add(keyPatience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if _, err := c.nodes[1].ask(order{Serve: ownFile}); err == nil {
-			t.Fatal("the second node serves ledgers again")
-		} else if !strings.Contains(err.Error(), "serves durable objects already") {
-			break
+	for _, n := range c.nodes {
+		var err error
+		for end := time.Now().Add(keyPatience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+			if _, err = n.ask(order{Say: "together"}); err != nil && strings.Contains(err.Error(), "has two stores") {
+				break
+			}
 		}
+		fixture.WantError(t, err, "has two stores")
 	}
-	c.wantRefused(c.nodes[1], "two nodes have objects of the kind")
 }

@@ -174,6 +174,7 @@ func (s *Server) remove(member *session) {
 func (s *Server) ownership() database.Ownership {
 	o := database.Ownership{Lost: map[string][]string{}, Kinds: map[string][]string{}}
 	for _, member := range s.members {
+		o.Members = append(o.Members, member.node)
 		if !member.presence.WantsNone {
 			o.Nodes = append(o.Nodes, member.node)
 		}

@@ -26,8 +26,8 @@ func MarkShared(node *vatwork.Node, kinds []string) error {
 func (f *File) refuseIfShared(ctx context.Context) error {
 	var kinds []string
 	var marks []storage.SharedMark
-	for _, kind := range f.kinds {
-		if mark := storage.SharedMarkOf(f.node.Data(), kind); mark.IsSet() {
+	for _, kind := range f.Kinds {
+		if mark := storage.SharedMarkOf(f.Node.Data(), kind); mark.IsSet() {
 			kinds, marks = append(kinds, kind), append(marks, mark)
 		}
 	}
@@ -53,7 +53,7 @@ const joinPatience = time.Minute // how long a node waits for its cluster before
 func (f *File) awaitCluster(ctx context.Context, kind string) error {
 	ctx, cancel := context.WithTimeout(ctx, joinPatience)
 	defer cancel()
-	if err := f.node.Member().AwaitJoined(ctx); err != nil {
+	if err := f.Node.Member().AwaitJoined(ctx); err != nil {
 		return fmt.Errorf("saved: the kind %q may have objects in the file of another node, and %w. Start a member, or correct Config.Join. "+
 			"If this is the first node of a new cluster, start it once without Config.Join", kind, err)
 	}
