@@ -76,6 +76,7 @@ class Call {
   source
   passed // the sources of its arguments
   hasCallback = false // is set only during an attempt
+  isRepeatable = false // It has failed without an outcome.
   head // the first call of its pipeline, unless it is that itself
   promise
   #inputs // the calls whose errors it inherits: its head, and those in its arguments
@@ -119,6 +120,7 @@ class Call {
     }, error => {
       const isLost = error?.code === "disconnected"
       this.#advance(isLost ? "lost" : "finished")
+      this.isRepeatable = isLost || error?.code === "overloaded"
       if (isLost) {
         this.trace(error)
         lostCalls.set(error, this)

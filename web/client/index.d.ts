@@ -51,6 +51,7 @@ export function retry<Result>(f: () => Result, options?: {
  * Is like retry, but the call takes effect at most once, as in `retryWithKey(poll, poll => poll.vote(1))`. ref must lead to a durable object.
  *
  * Only calls on the argument of f have the idempotency key, so don't use ref itself in f. f may call each method once, with the same arguments
- * in every attempt. retryWithKey gives up after five minutes, including time that the device has slept. The call may then have taken effect.
+ * in every attempt, and a second call throws a TypeError. retryWithKey gives up after five minutes, including time that the device has slept.
+ * The call may then have taken effect.
  */
 export function retryWithKey<Ref, Result>(ref: Ref, f: (ref: Ref) => Result): Promise<Awaited<Result>>

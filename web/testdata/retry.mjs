@@ -67,7 +67,22 @@ using("room", "first attempts keep their order", async room => {
 })
 
 using("room", "other arguments are refused", async room => {
-  await assert.rejects(retryWithKey(room, async room => [await room.say("a"), await room.say("b")]), { errorCode: /other arguments/ })
+  let attempts = 0
+  faults.lostReplies = 1
+  await assert.rejects(retryWithKey(room, room => room.say(`attempt ${++attempts}`)), { errorCode: /other arguments/ })
+})
+
+using("room", "a second call is refused", async room => {
+  const refused = { name: "TypeError", message: /already called say/ }
+  await assert.rejects(retryWithKey(room, async room => [await room.say("a"), await room.say("a")]), refused)
+  await assert.rejects(retryWithKey(room, room => Promise.all([room.say("a"), room.dup().say("a")])), refused)
+  assert.equal(await say(room), 3)
+})
+
+using("room", "the function can repeat a call that was lost", async room => {
+  const again = room => room.say("write and fail").catch(() => room.say("write and fail"))
+  await assert.rejects(retryWithKey(room, again), /has no stored outcome/)
+  assert.equal(await say(room), 2)
 })
 
 using("room", "the key is an outsider's, so it undoes no write", async room => {
