@@ -26,12 +26,13 @@ type ledger struct {
 	latest    map[[2]string]uint32         // number, by sequence and place: see run
 	accepted  map[string][]message         // one-way messages, by sender
 	appended  map[string]map[uint32]string // acknowledged lines, by key and position
-	reminders map[string][]string          // acknowledged lines, by key
+	promised  map[string][]string          // acknowledged lines whose position is unknown, by key
 	events    map[string][]string          // lines from the feed, by key
 	open      map[string]time.Time         // operations that have not returned
 	actors    map[*receiver]bool           // children that have not shut down
 	successes map[string]int               // by operation
 	uploads   sync.Map                     // has each *upload, by sequence
+	firstRuns sync.Map                     // has the lines whose method has run
 	serial    int
 	errors    int
 
@@ -41,7 +42,7 @@ type ledger struct {
 func newLedger(t *testing.T, isGraceful bool) *ledger {
 	return &ledger{
 		t: t, isGraceful: isGraceful, ran: map[message]string{}, latest: map[[2]string]uint32{}, accepted: map[string][]message{},
-		appended: map[string]map[uint32]string{}, reminders: map[string][]string{}, events: map[string][]string{},
+		appended: map[string]map[uint32]string{}, promised: map[string][]string{}, events: map[string][]string{},
 		open: map[string]time.Time{}, actors: map[*receiver]bool{}, successes: map[string]int{},
 	}
 }
@@ -134,7 +135,7 @@ func (l *ledger) checkJournal(key string, lines []string) {
 			l.violate("acknowledged", "%s has lost %q at position %d", key, line, position)
 		}
 	}
-	for _, line := range l.reminders[key] {
+	for _, line := range l.promised[key] {
 		if counts[line] == 0 {
 			l.violate("acknowledged", "%s never ran %q", key, line)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -143,11 +144,11 @@ func (s *service) Subscribe(ctx context.Context, l api.Listener) error {
 func (s *service) Fail(context.Context) error { panic("on request") }
 
 // A journal is a durable list of lines, each of which is also an event.
-type journal struct{ api.JournalState }
-
-var journals = saved.KindOf("journal", api.JournalMethods, func(_ context.Context, s api.JournalState) (api.JournalServer, error) {
-	return &journal{s}, nil
-})
+type journal struct {
+	api.JournalState
+	*ledger
+	checking map[string]bool // the lines for which Check has run on this instance
+}
 
 func (j *journal) Append(ctx context.Context, line string) (uint32, error) {
 	if j.Length%2 == 0 {
@@ -177,6 +178,12 @@ func (j *journal) Remind(ctx context.Context, line string, millis uint32) error 
 }
 
 func (j *journal) OnReminder(ctx context.Context, line string) error {
+	switch kind, _, _ := strings.Cut(line, " "); kind {
+	case "fee":
+		return j.bookFee(ctx, line)
+	case "audit":
+		return j.Audit(ctx, line)
+	}
 	_, err := j.append(ctx, line, saved.StartWrite) // It commits with the end of the reminder.
 	return err
 }
@@ -190,10 +197,13 @@ func (c *campaign) serve(ctx context.Context, node *vatwork.Node) error {
 		return err
 	}
 	defer s.Release()
+	journals := saved.KindOf("journal", api.JournalMethods, func(_ context.Context, s api.JournalState) (api.JournalServer, error) {
+		return &journal{s, c.ledger, map[string]bool{}}, nil
+	})
 	sinks := saved.KindOf("sink", api.DepotMethods, func(context.Context, api.JournalState) (api.DepotServer, error) {
 		return &receiver{host: h, work: 5 * time.Millisecond}, nil
 	})
-	_, err = saved.Serve(ctx, node, saved.ServeOptions{Shared: c.sim.Database(node), Idle: 3 * time.Second}, journals, sinks)
+	_, err = saved.Serve(ctx, node, saved.ServeOptions{Shared: c.database.connect(node), Idle: 3 * time.Second}, journals, sinks)
 	err = errors.Join(err, vatwork.Publish(ctx, node, "service-"+node.Name(), s), vatwork.Publish(ctx, node, "service", s, vatwork.InGroup()))
 	if err == nil {
 		from := c.newCaller(h.run, node, false)

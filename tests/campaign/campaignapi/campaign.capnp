@@ -56,6 +56,15 @@ interface Journal {
 
   remind @2 (line :Text, millis :UInt32) -> ();
   # Appends the line later.
+
+  audit @3 (line :Text) -> ();
+  # Appends the line to the audit journal with a nested call, and then to this one.
+
+  send @4 (line :Text, to :Text) -> ();
+  # Sends audit to another journal, as a durable message.
+
+  check @5 (line :Text) -> ();
+  # Changes the memory, waits for a check that may fail, and then appends the line.
 }
 
 struct JournalState {
