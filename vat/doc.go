@@ -72,17 +72,20 @@
 // # Streams
 //
 // A method declared "-> stream" returns before the call is delivered, and blocks only while the flow-control window is
-// full. The next ordinary call on the reference, or one that passes it on, succeeds only if every streaming call has run, on
-// the same object: see [StreamMoved]. If one fails, those behind it are dropped, and further ones fail until WaitStreaming,
-// which waits for all of them, has returned the error.
-// [StreamWriter] and [StreamTo] adapt streams to package io.
+// full. After an item has failed, or gone to another instance (see [StreamMoved]), whatever follows on that reference fails,
+// until WaitStreaming has returned the error. That includes one-way messages, and calls that pass the reference on. A call that
+// succeeds ends the stream. [StreamWriter] and [StreamTo] adapt streams to package io.
 //
-//   - If an item's context is done before it is sent, only that item returns the error, with [NotRun]. The stream goes on without it.
-//   - If goroutines share the reference, the next call gets the error, and so does each goroutine whose item was lost. A goroutine's
-//     references from At to one key count as one reference.
+//   - The call after a stream waits for items that still run in a pool or have called [Go], while other callers go on.
+//   - An item that is sent with [OneWay] or [TryOneWay] is an item, but has no deadline, and isn't canceled with its context.
+//   - If an item is refused at once, by TryOneWay or because its context is done, only that item fails, with [NotRun].
+//   - If goroutines share the reference, all get the error. Each whose item was lost has to call WaitStreaming itself. A
+//     goroutine's references from At to one key count as one reference.
 //   - If a method returns the reference, the caller's calls on it wait for the items, and fail if one has.
-//   - A recipient of the reference doesn't wait for items that have called [Go] or [Tail], so that it can read a pipe. If it has to, call
-//     WaitStreaming before you pass the reference on.
+//   - A recipient of the reference can't wait for items that have called [Go] or [Tail]. If another call on the object begins
+//     while they run, the stream fails. So call WaitStreaming before you pass such a reference on.
+//   - A call returns after the items and one-way messages that its method has sent to its parameters, and carries their error.
+//     If a parameter's object is busy with a call, as when an actor has passed itself, messages only have to arrive.
 //   - If a reconnecting reference fails over during a stream, its later calls wait until the former host has answered the items, or is
 //     lost. After a power loss, that takes two or three seconds longer than for other references, and on a client until its connection
 //     times out.

@@ -20,7 +20,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// The call after a stream succeeds only if every item has run, on the same object. Each run of this operation picks a kind of sender
+// The call after a stream succeeds only if every item has run, on one instance. Each run of this operation picks a kind of sender
 // and a kind of receiver. tests/streams has all pairs without faults, and pages.
 
 // An upload is what the receivers know of one stream.
@@ -117,7 +117,7 @@ func (c *caller) pickSender(ctx context.Context, r *rand.Rand, u *upload, open f
 		return streamSender{
 			item:  func(n uint32) error { return open().Item(ctx, u.sequence, n) },
 			final: func() error { return c.call(ctx, open(), u.sequence, last) },
-			end:   func() {},
+			end:   func() { _ = open().WaitStreaming(ctx) }, // This goroutine may use the same key again.
 		}
 	}
 	switch n := r.IntN(6); {
@@ -217,7 +217,7 @@ func (c *caller) stream(ctx context.Context, r *rand.Rand) error {
 	if err == nil && u.committed != u.items {
 		c.fail("streams", "%s has succeeded with %d of %d items; item %d was to fail", u.sequence, u.committed, u.items, u.failing)
 	}
-	if text := fmt.Sprint(err); strings.Contains(text, errItem.Error()) || strings.Contains(text, "another object") {
+	if text := fmt.Sprint(err); strings.Contains(text, errItem.Error()) || strings.Contains(text, "send the stream again") {
 		return nil
 	}
 	return err

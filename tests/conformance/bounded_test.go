@@ -55,13 +55,12 @@ func (w *world) checkBounded() {
 	w.checkBacklog(limit)
 
 	w.happen()
-	if w.cell.has(stuck, move|failback, byName, oneWay|stream) && !w.cell.has(durable|subscriber) {
+	if w.cell.has(stuck, move|failback, byName, oneWay) && !w.cell.has(durable|subscriber) {
 		isAtSpare := func(r record) bool {
 			return r.isFinished && r.begins[0].node == "spare" && r.sent.After(w.timeAt(flood.eventAt))
 		}
 		hasGoneOn := func() bool {
 			all := w.items(0, probeItem)
-			// A stream's script waits for its items to end, including those that the former host has accepted.
 			return slices.ContainsFunc(all, isAtSpare) || count(all, record.succeeded) == 2*int(n) || isOver(scripts)
 		}
 		if !w.eventually(4*time.Second, hasGoneOn) {
@@ -156,6 +155,9 @@ func (w *world) probeNeighbor(patience time.Duration) {
 
 func (w *world) checkFlood() {
 	isExcused := w.mayRefuse() || w.cell.has(panics, stream|subscriber) || w.cell.has(subscriber) && !w.cell.has(calm|introducerStops)
+	if w.cell.has(durable, stream) && errors.Is(w.firstOf(&w.streamErrors), vat.StreamMoved) { // Its items store nothing.
+		isExcused = true
+	}
 	unreported := 0
 	for _, r := range w.items(0, probeItem) {
 		isRefused := exc.TypeOf(r.err) == exc.Overloaded

@@ -32,7 +32,7 @@ func publishSink(t *testing.T, node *vatwork.Node, name string, messages int, f 
 // postTo sends n messages, each on the reference that next returns.
 func postTo(ctx context.Context, n, bytes int, next func(i int) files.Sink) error {
 	for i := range n {
-		if err := next(i).Write(vat.OneWay(ctx), make([]byte, bytes)); err != nil {
+		if err := postData(next(i), vat.OneWay(ctx), make([]byte, bytes)); err != nil {
 			return fmt.Errorf("message %d: %w", i, err)
 		}
 	}
@@ -72,11 +72,13 @@ func TestStuckMemberHoldsUpNoSender(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				ctx, job := vat.OneWay(within(t, time.Minute)), []byte(nil)
+				send := postData
 				if route == "stream" {
+					send = files.Sink.Write
 					ctx, job = within(t, time.Minute), make([]byte, 8<<10)
 				}
 				for i := range jobs {
-					if err := workers.Write(ctx, job); err != nil {
+					if err := send(workers, ctx, job); err != nil {
 						t.Errorf("job %d: %v", i, err)
 						break
 					}
@@ -109,7 +111,7 @@ func TestGroupRepliesToBusyCoordinator(t *testing.T) {
 			publishSink(t, node, "workers", mailbox, func(ctx context.Context, _ []byte) error {
 				time.Sleep(800 * time.Microsecond)
 				done[i].Add(1)
-				return back.Write(vat.OneWay(ctx), []byte("reply"))
+				return postData(back, vat.OneWay(ctx), []byte("reply"))
 			}, vatwork.InGroup())
 		}
 		workers := vatwork.FindBalanced[files.Sink](front, "workers")
@@ -148,7 +150,7 @@ func TestCrowdedLinkServesHealthyReceiver(t *testing.T) {
 		for i := range 12 {
 			name := fmt.Sprint("stuck", i)
 			publishSink(t, far, name, 0, func(context.Context, []byte) error { <-unblock; return nil })
-			check(t, vatwork.Find[files.Sink](near, name).Write(vat.OneWay(t.Context()), make([]byte, crowdedLink/20)))
+			check(t, postData(vatwork.Find[files.Sink](near, name), vat.OneWay(t.Context()), make([]byte, crowdedLink/20)))
 		}
 		publishSink(t, far, "healthy", 0, func(context.Context, []byte) error { return nil })
 		healthy := vatwork.Find[files.Sink](near, "healthy")
@@ -173,7 +175,7 @@ func TestCycleOnCrowdedLink(t *testing.T) {
 			back, workers := vatwork.Find[files.Sink](far, "coordinator"), make([]files.Sink, 4)
 			for i := range workers {
 				name := fmt.Sprint("worker", i)
-				publishSink(t, far, name, 0, func(ctx context.Context, _ []byte) error { return back.Write(vat.OneWay(ctx), []byte{1}) })
+				publishSink(t, far, name, 0, func(ctx context.Context, _ []byte) error { return postData(back, vat.OneWay(ctx), []byte{1}) })
 				workers[i] = vatwork.Find[files.Sink](near, name)
 			}
 			coordinator := publishSink(t, near, "coordinator", 0, func(ctx context.Context, reply []byte) error {

@@ -42,7 +42,7 @@ func TestStuckMessagesDontSlowHealthyGroup(t *testing.T) {
 				healthy := vatwork.FindBalanced[files.Sink](near, "healthy")
 				time.Sleep(time.Second)
 				for i := range 100 {
-					_ = stuck[i%2].Write(vat.TryOneWay(t.Context()), make([]byte, crowdedLink/64))
+					_ = postData(stuck[i%2], vat.TryOneWay(t.Context()), make([]byte, crowdedLink/64))
 					time.Sleep(time.Millisecond)
 				}
 				sim.Degrade(0, 10*time.Millisecond)
@@ -50,10 +50,10 @@ func TestStuckMessagesDontSlowHealthyGroup(t *testing.T) {
 
 				// After a single message, it still has room for a burst of small ones.
 				time.Sleep(time.Second)
-				check(t, healthy.Write(vat.OneWay(t.Context()), nil))
+				check(t, postData(healthy, vat.OneWay(t.Context()), nil))
 				time.Sleep(time.Second)
 				for range 10 {
-					check(t, healthy.Write(vat.TryOneWay(t.Context()), nil))
+					check(t, postData(healthy, vat.TryOneWay(t.Context()), nil))
 				}
 			})
 		})

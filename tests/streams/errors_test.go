@@ -110,15 +110,26 @@ type relaying struct {
 }
 
 func (r relaying) Write(ctx context.Context, n uint32) error { return r.to().Write(ctx, n) }
-func (r relaying) Done(ctx context.Context) (uint32, error)  { return r.to().Done(ctx) }
+
+func (r relaying) Done(ctx context.Context) (uint32, error) {
+	count, err := r.to().Done(ctx)
+	if err != nil {
+		_ = r.to().WaitStreaming(ctx)
+	}
+	return count, err
+}
 
 func TestAtContinuesStream(t *testing.T) {
 	simulateFile(t, durable, func(w *world) {
 		ctx, at := w.Context(), func() twoparty.Upload { return w.open(w.front) }
 		actor := w.actorOf("front", relaying{to: at})
 		for name, u := range map[string]upload{
-			"goroutine": {func(n uint32) error { return at().Write(ctx, n) }, func() (uint32, error) { return at().Done(ctx) }},
-			"actor":     generated(ctx, actor),
+			"goroutine": {
+				func(n uint32) error { return at().Write(ctx, n) },
+				func() (uint32, error) { return at().Done(ctx) },
+				func() error { return at().WaitStreaming(ctx) },
+			},
+			"actor": generated(ctx, actor),
 		} {
 			w.wantFailure(uploader{name: name}, u, diskFull, 1, 0, 2)
 			w.wantWhole(name, u, 1, 2, 3, 4)
@@ -151,6 +162,7 @@ func TestPollerHidesNoMove(t *testing.T) {
 			if err := errorOfDone(ctx, u); !errors.Is(err, vat.StreamMoved) || errors.Is(err, vat.NotRun) {
 				w.Errorf("Done() on reference %d = %v, want StreamMoved", i, err)
 			}
+			w.wantMoved("WaitStreaming", u.WaitStreaming(ctx))
 			w.file.take()
 			w.wantWhole(fmt.Sprint("the next upload on reference ", i), generated(ctx, u), 1, 2, 3, 4)
 		}
@@ -180,7 +192,10 @@ func TestStreamSpreadOverGroup(t *testing.T) {
 			w.wantFailure(s, u, hasMoved, 2, 3, 4)
 		}
 		u := w.open(w.front)
-		fixture.Check(w.T, errors.Join(generated(w.Context(), u).send(1, 2, 3, 4), u.WaitStreaming(w.Context())))
+		fixture.Must(u.Done(w.Context()))
+		time.Sleep(5 * time.Second)
+		fixture.Check(w.T, generated(w.Context(), u).send(1, 2, 3, 4))
+		w.wantMoved("WaitStreaming", u.WaitStreaming(w.Context()))
 	})
 }
 
@@ -392,6 +407,6 @@ func TestItemRefusedByInterceptor(t *testing.T) {
 		c := vat.ToClient(node.Vat(), w.open(node))
 		defer c.Release()
 		write := func(n uint32) error { return c.SendStreamCall(w.Context(), request(0, n)) }
-		w.wantFailure(uploader{name: "capnpc-go"}, upload{write, w.finalCall(c, capnp.Client{})}, diskFull, 1)
+		w.wantFailure(uploader{name: "capnpc-go"}, upload{write, w.finalCall(c, capnp.Client{}), nil}, diskFull, 1)
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/internal/follow"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
@@ -46,7 +45,7 @@ var senders = []struct {
 }
 
 // upload has 32 senders write three items as the host fails. Each then waits for another time, up to 16 seconds, and calls done. Every
-// second one first writes a fourth item. A sender gives up at its first error, which the reference reports only once.
+// second one first writes a fourth item. A sender gives up at its first error.
 func (w *world) upload(open func() twoparty.Upload, fail func()) {
 	var all [32]twoparty.Upload
 	for i := range all {
@@ -175,7 +174,7 @@ func TestOthersDontWaitForEarlyItems(t *testing.T) {
 }
 
 // TestStreamGoesOnAfterLateAnswers cuts a sender off from a healthy host for a moment, just as the name gets a better one.
-// Its one-way messages wait behind its items.
+// Some of its items are one-way.
 func TestStreamGoesOnAfterLateAnswers(t *testing.T) {
 	simulate(t, standbyOnly, func(w *world, _ string) {
 		u := w.open(w.front)
@@ -188,7 +187,7 @@ func TestStreamGoesOnAfterLateAnswers(t *testing.T) {
 			if n%10 == 5 {
 				ctx = vat.OneWay(ctx)
 			}
-			fixture.Check(w.T, u.Write(ctx, item(0, n)))
+			w.writeToLog(ctx, u, item(0, n))
 			time.Sleep(40 * time.Millisecond)
 		}
 		if err := u.WaitStreaming(w.Context()); err != nil || w.storedBy(0) != 50 {
@@ -213,33 +212,10 @@ func TestStreamLeavesStuckObject(t *testing.T) {
 		time.Sleep(time.Second)
 		go w.Node("a").Close()
 		time.Sleep(2 * time.Second)
-		fixture.Check(w.T, u.Write(w.Context(), item(1, 1)))
+		w.wantMoved("the next item", u.Write(w.Context(), item(0, 2)))
+		fixture.Check(w.T, w.open(w.front).Write(w.Context(), item(1, 1)))
 		if time.Sleep(time.Second); w.storedBy(1) != 1 {
-			w.Error("the next item waits for the stuck one")
-		}
-	})
-}
-
-// TestStreamOutlivesStuckObject moves a name while items wait behind one that never ends. The stream goes on at the next object.
-func TestStreamOutlivesStuckObject(t *testing.T) {
-	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-		ctx, former, next, hangs := t.Context(), sim.Start("former"), sim.Start("next"), make(chan struct{})
-		defer close(hangs)
-		var arrived atomic.Int32
-		stuck := files.SinkFunc(func(context.Context, []byte) error { <-hangs; return nil })
-		fixture.Check(t, vatwork.Publish(ctx, former, "log", stuck, vatwork.AsStandby()))
-		x := vatwork.Find[files.Sink](next, "log")
-		write := func(items int) {
-			for range items {
-				fixture.Check(t, x.Write(ctx, nil))
-				time.Sleep(time.Second)
-			}
-		}
-		write(3)
-		fixture.Check(t, vatwork.Publish(ctx, next, "log", files.SinkFunc(func(context.Context, []byte) error { arrived.Add(1); return nil }), vatwork.InGroup()))
-		time.Sleep(time.Second)
-		if write(10); arrived.Load() != 10 {
-			t.Errorf("%d of 10 items have reached the next object", arrived.Load())
+			w.Error("the next stream waits for the stuck one")
 		}
 	})
 }
@@ -261,19 +237,20 @@ func (l concurrentLog) Write(ctx context.Context, n uint32) error {
 func (concurrentLog) Done(context.Context) (uint32, error) { return 0, nil }
 
 // TestMoveKeepsOrderOfHeldCalls moves a name while a call waits for a running item, and a message waits behind that call.
+// If the call is withdrawn, the next message follows an unfinished stream, and must not reach the new object.
 func TestMoveKeepsOrderOfHeldCalls(t *testing.T) {
-	for takes, want := range map[time.Duration][]uint32{2 * time.Second: {1, 2, 3}, 7 * time.Second: {1, 3}} {
+	for takes, want := range map[time.Duration][]uint32{2 * time.Second: {1, 2, 3}, 7 * time.Second: {1}} {
 		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 			ctx, former, next, log := t.Context(), sim.Start("former"), sim.Start("next"), concurrentLog{takes: takes, begun: make(chan uint32, 3)}
 			fixture.Check(t, vatwork.Publish(ctx, former, "log", twoparty.NewUpload(log), vatwork.AsStandby()))
 			u := vatwork.Find[twoparty.Upload](next, "log")
 			fixture.Check(t, u.Write(ctx, 1))
 			done := vat.Start(ctx, func(ctx context.Context) error { return errorOfDone(ctx, u) })
-			fixture.Check(t, u.Write(vat.OneWay(ctx), 2))
+			fixture.Check(t, sendWrite(ctx, u, 2))
 			time.Sleep(100 * time.Millisecond)
 			fixture.Check(t, vatwork.Publish(ctx, next, "log", twoparty.NewUpload(log), vatwork.InGroup()))
 			time.Sleep(500 * time.Millisecond)
-			fixture.Check(t, u.Write(vat.OneWay(ctx), 3))
+			fixture.Check(t, sendWrite(ctx, u, 3))
 			err := done()
 			time.Sleep(3 * takes)
 			var order []uint32
@@ -288,8 +265,8 @@ func TestMoveKeepsOrderOfHeldCalls(t *testing.T) {
 	}
 }
 
-// TestAnnouncedMoveKeepsOrder stops the host on a lossy network, so that its answers are late. All items and one-way messages
-// arrive in order, but only a durable object is still the same.
+// TestAnnouncedMoveKeepsOrder stops the host on a lossy network, so that its answers are late. All items arrive in order, whether
+// they are one-way or not.
 func TestAnnouncedMoveKeepsOrder(t *testing.T) {
 	for name, serve := range map[string]kind{"Find": byFind, "At": byAt} {
 		t.Run(name, func(t *testing.T) {
@@ -305,13 +282,17 @@ func TestAnnouncedMoveKeepsOrder(t *testing.T) {
 					} else if n%10 == 0 {
 						ctx = vat.OneWay(ctx)
 					}
-					fixture.Check(w.T, u.Write(ctx, item(0, n)))
+					if name == "At" { // Its items are stored, so it stays the same object.
+						fixture.Check(w.T, u.Write(ctx, item(0, n)))
+					} else {
+						w.writeToLog(ctx, u, item(0, n))
+					}
 					time.Sleep(time.Millisecond)
 				}
 				if err := u.WaitStreaming(w.Context()); err != nil || w.storedBy(0) != items {
 					w.Errorf("WaitStreaming() = %v, with %d of %d items", err, w.storedBy(0), items)
 				}
-				if _, err := u.Done(w.Context()); name == "At" && err != nil || name == "Find" && !errors.Is(err, vat.StreamMoved) {
+				if _, err := u.Done(w.Context()); err != nil {
 					w.Errorf("Done() = %v", err)
 				}
 				fixture.Check(w.T, <-closed)

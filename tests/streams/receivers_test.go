@@ -20,6 +20,7 @@ const diskFull = "the disk is full"
 type file struct {
 	mu             sync.Mutex
 	items, commits uint32
+	stores         bool // Each item writes to its durable object.
 }
 
 func (f *file) take() (items, commits uint32) {
@@ -50,6 +51,11 @@ func (w writer) Write(ctx context.Context, n uint32) error {
 	time.Sleep(20 * time.Millisecond)
 	if n == 0 {
 		return errors.New(diskFull)
+	}
+	if w.stores {
+		if err := saved.StartWrite(ctx, saved.Recipe(twoparty.Progress{Count: n})); err != nil {
+			return err
+		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -11,10 +11,10 @@ import (
 	"github.com/vatwork/vatwork/tests/twoparty"
 )
 
-// This file checks the rule for every kind of sender and receiver: the call after a stream succeeds only if every item has run, on
-// the same object.
+// This file checks the rule for every kind of sender and receiver: after an item has failed, or gone to another instance, whatever
+// follows fails.
 
-const hasMoved = "gone to another object"
+const hasMoved = "send the stream again"
 
 // simulateFile runs f with a receiver, and a store at another node.
 func simulateFile(t *testing.T, serve kind, f func(w *world)) {
@@ -66,6 +66,9 @@ func (w *world) wantFailure(s uploader, u upload, text string, items ...uint32) 
 	if _, commits := w.file.take(); commits > 0 && !s.passes {
 		w.Errorf("%s: the final call has run", s.name)
 	}
+	if u.reset != nil {
+		_ = u.reset()
+	}
 }
 
 func TestFinalCallNeedsEveryItem(t *testing.T) {
@@ -77,10 +80,11 @@ func TestFinalCallNeedsEveryItem(t *testing.T) {
 			simulateFile(t, r.kind, func(w *world) {
 				for _, s := range uploaders {
 					open := s.prepare(w)
-					w.wantFailure(s, open(), diskFull, 1, 2, 3, 0)
-					if s.passes && r.goes {
+					if s.passes && r.goes { // The recipient's call may overtake the items, which fails the stream first.
+						w.wantFailure(s, open(), "", 1, 2, 3, 0)
 						continue
 					}
+					w.wantFailure(s, open(), diskFull, 1, 2, 3, 0)
 					u := open()
 					w.wantWhole(s.name, u, 1, 2, 3, 4)
 					fixture.Check(w.T, u.send(1, 0))
@@ -125,12 +129,7 @@ func TestFinalCallFailsIfNameMoves(t *testing.T) {
 			}
 			simulateFile(t, serve, func(w *world) {
 				w.acrossMove(func() {}, func(s uploader, half, rest, complete upload) {
-					fixture.Check(w.T, half.send(3, 4))
-					time.Sleep(time.Second)
-					if items, _ := w.file.take(); items != 2 {
-						w.Errorf("%s: %d of 2 items have gone on after the move", s.name, items)
-					}
-					w.wantFailure(s, half, hasMoved)
+					w.wantFailure(s, half, hasMoved, 3, 4)
 					w.wantFailure(s, rest, hasMoved)
 					w.wantWhole(s.name, complete, 1, 2, 3, 4)
 				})
@@ -139,12 +138,37 @@ func TestFinalCallFailsIfNameMoves(t *testing.T) {
 	}
 }
 
-func TestDurableObjectStaysTheSame(t *testing.T) {
+func TestStoredItemsSurviveMove(t *testing.T) {
 	longtests.Extra(t)
-	simulateFile(t, durable, func(w *world) {
+	simulateFile(t, func(w *world) { w.file.stores = true; durable(w) }, func(w *world) {
 		w.acrossMove(func() { w.serveFiles("b") }, func(s uploader, half, _, _ upload) {
 			w.file.items = 2
 			w.wantWhole(s.name, half, 3, 4)
 		})
 	})
+}
+
+func TestUnstoredItemsDontSurviveMove(t *testing.T) {
+	for name, rest := range map[string][]uint32{"more items": {3, 4}, "only the final call": nil} {
+		t.Run(name, func(t *testing.T) {
+			simulateFile(t, durable, func(w *world) {
+				var checks []func()
+				for _, s := range uploaders {
+					if s.name == "host" || s.name == "capnpc-go passes" { // The latter has the same client as "capnpc-go".
+						continue
+					}
+					u := s.prepare(w)()
+					aside(func() { fixture.Check(w.T, u.send(1, 2)) }) // One goroutine's references from At share a stream.
+					checks = append(checks, func() { w.wantFailure(s, u, hasMoved, rest...) })
+				}
+				time.Sleep(5 * time.Second)
+				w.serveFiles("b")
+				fixture.Check(w.T, w.Node("a").Close())
+				time.Sleep(5 * time.Second)
+				for _, check := range checks {
+					aside(check)
+				}
+			})
+		})
+	}
 }

@@ -26,6 +26,7 @@ import (
 type upload struct {
 	write func(n uint32) error
 	done  func() (count uint32, _ error)
+	reset func() error // WaitStreaming; nil for senders that don't have it
 }
 
 type uploader struct {
@@ -36,7 +37,11 @@ type uploader struct {
 }
 
 func generated(ctx context.Context, u twoparty.Upload) upload {
-	return upload{func(n uint32) error { return u.Write(ctx, n) }, func() (uint32, error) { return u.Done(ctx) }}
+	return upload{
+		func(n uint32) error { return u.Write(ctx, n) },
+		func() (uint32, error) { return u.Done(ctx) },
+		func() error { return u.WaitStreaming(ctx) },
+	}
 }
 
 func from(s sender) func(*world) func() upload {
@@ -62,7 +67,7 @@ func throughInterceptor(w *world, _ string) func() twoparty.Upload {
 func byGoroutines(w *world) func() upload {
 	return func() upload {
 		u := generated(w.Context(), w.open(w.front))
-		return upload{onNewGoroutine(u.write), u.done}
+		return upload{onNewGoroutine(u.write), u.done, u.reset}
 	}
 }
 
@@ -95,7 +100,7 @@ func passedInCall(w *world) func() upload {
 		u := w.open(w.front)
 		return upload{generated(w.Context(), u).write, func() (uint32, error) {
 			return w.committed(w.lookup(w.front, "store").Feed(w.Context(), u))
-		}}
+		}, generated(w.Context(), u).reset}
 	}
 }
 
@@ -114,7 +119,7 @@ func passedInResults(w *world) func() upload {
 		w.offer("front", "lender", x)
 		l := w.lookup(w.Node("store"), "lender")
 		write := onNewGoroutine(generated(w.Context(), u).write) // Otherwise this goroutine would get the error, too.
-		return upload{write, func() (uint32, error) { return l.Open(w.Context()).Done(w.Context()) }}
+		return upload{write, func() (uint32, error) { return l.Open(w.Context()).Done(w.Context()) }, generated(w.Context(), u).reset}
 	}
 }
 
@@ -155,7 +160,7 @@ func capnpc(passes bool) func(*world) func() upload {
 		}
 		return func() upload {
 			c := vat.ToClient(w.front.Vat(), w.open(w.front))
-			return upload{func(n uint32) error { return c.SendStreamCall(w.Context(), request(0, n)) }, w.finalCall(c, store)}
+			return upload{func(n uint32) error { return c.SendStreamCall(w.Context(), request(0, n)) }, w.finalCall(c, store), nil}
 		}
 	}
 }
@@ -205,7 +210,7 @@ func standard(hasSchema, passes bool) func(*world) func() upload {
 			}
 			answer, _ := root.SendCall(w.Context(), request(2, 0))
 			c := answer.Field(0, nil).Client().AddRef()
-			return upload{func(n uint32) error { c.SendCall(w.Context(), request(0, n)); return nil }, w.finalCall(c, store)}
+			return upload{func(n uint32) error { c.SendCall(w.Context(), request(0, n)); return nil }, w.finalCall(c, store), nil}
 		}
 	}
 }
@@ -255,7 +260,7 @@ func page(passes bool) func(*world) func() upload {
 				}
 				_, _ = fmt.Sscan(strings.TrimSuffix(result, "]"), &count)
 				return count, err
-			}}
+			}, nil}
 		}
 	}
 }

@@ -3,7 +3,9 @@ package streams_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -79,7 +81,7 @@ func TestWaitingCallKeepsItsPlace(t *testing.T) {
 			cancel()
 			time.Sleep(time.Second)
 			first := vat.Start(ctx, done)
-			fixture.Check(w.T, errors.Join(u.Write(vat.OneWay(ctx), 2), u.Write(vat.OneWay(ctx), 3), u.Write(ctx, 4), u.Write(ctx, 5)))
+			fixture.Check(w.T, errors.Join(sendWrite(ctx, u, 2), sendWrite(ctx, u, 3), u.Write(ctx, 4), u.Write(ctx, 5)))
 			second := vat.Start(ctx, done)
 			time.Sleep(time.Second)
 			fixture.Check(w.T, w.lookup(w.front, "pipe").Open(ctx).Resolve(ctx))
@@ -91,14 +93,16 @@ func TestWaitingCallKeepsItsPlace(t *testing.T) {
 	})
 }
 
-// The recipient of a filled pipe opens it with a call on the pipe itself.
-func TestFilledPipeCanBePassedOn(t *testing.T) {
+// The recipient of a filled pipe opens it with a call on the pipe itself. That overtakes the items, so it could be a commit without them.
+func TestRecipientMustNotOvertakeItems(t *testing.T) {
 	simulateFile(t, plainFile, func(w *world) {
 		ctx := w.Context()
 		w.offer("b", "opener", plainObject(new(pipe)))
 		_, u := w.newPipe()
 		fixture.Check(w.T, generated(ctx, u).send(1, 2, 3))
-		fixture.Check(w.T, w.lookup(w.front, "opener").Feed(ctx, u))
+		if err := w.lookup(w.front, "opener").Feed(ctx, u); !strings.Contains(fmt.Sprint(err), "call WaitStreaming before passing it on") {
+			w.Errorf("Feed() = %v, want an error that names WaitStreaming", err)
+		}
 	})
 }
 
@@ -181,13 +185,6 @@ func TestReceiveGetsAllValues(t *testing.T) {
 			if time.Sleep(5 * time.Second); rows != 10 {
 				w.Errorf("%s: the loop has got %d of 10 values", name, rows)
 			}
-		}
-
-		// A caller may take the values only after the call.
-		taken := make(chan struct{})
-		defer close(taken)
-		for _, name := range []string{"remote", "delegated"} {
-			fixture.Check(w.T, lookup(w.front, name).Read(ctx, files.SinkFunc(func(context.Context, []byte) error { <-taken; return nil })))
 		}
 	})
 }

@@ -202,12 +202,17 @@ func TestInterceptorTimeout(t *testing.T) {
 				t.Errorf("WaitStreaming() = %v, after %d items", err, written.Load())
 			}
 			for range 2000 { // They take longer than the timeout.
+				if err := postWrite(t.Context(), x, nil); err != nil {
+					t.Error(err)
+				}
+			}
+			for range 2000 {
 				if err := callWrite(vat.OneWay(t.Context()), x, nil); err != nil {
 					t.Error(err)
 				}
 			}
-			if time.Sleep(time.Minute); written.Load() != 2010 {
-				t.Errorf("%d of 2000 messages have arrived", written.Load()-10)
+			if time.Sleep(time.Minute); written.Load() != 4010 {
+				t.Errorf("%d of 4000 messages and one-way items have arrived", written.Load()-10)
 			}
 		}
 	})
@@ -231,7 +236,7 @@ func TestInterceptorSendsOthersOnce(t *testing.T) {
 		return s, twice, func(x ref.Ref) {
 			greet := func(ctx context.Context) error { _, err := callGreet(ctx, x, ""); return err }
 			callOpen(t.Context(), x).Release()
-			err := errors.Join(vat.Start(t.Context(), greet)(), callWrite(vat.OneWay(t.Context()), x, nil), callWrite(t.Context(), x, nil), greet(t.Context()))
+			err := errors.Join(vat.Start(t.Context(), greet)(), postWrite(t.Context(), x, nil), callWrite(t.Context(), x, nil), greet(t.Context()))
 			if err != nil || runs.Load() != 4 {
 				t.Errorf("the calls = %v, after %d runs, want 4", err, runs.Load())
 			}
@@ -331,6 +336,9 @@ func TestRefusedItemFailsNextCall(t *testing.T) {
 			if _, err := callGreet(t.Context(), x, ""); !errors.Is(err, errQuota) {
 				t.Errorf("the call after the item = %v", err)
 			}
+			if err := x.WaitStreaming(t.Context()); !errors.Is(err, errQuota) {
+				t.Errorf("WaitStreaming() = %v", err)
+			}
 			if _, err := callGreet(t.Context(), x, ""); err != nil {
 				t.Errorf("the call after that = %v", err)
 			}
@@ -376,7 +384,7 @@ func TestServerInterceptorKeepsMessage(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, b := range []byte("abcdef") {
-			if err := callWrite(vat.OneWay(t.Context()), x.Ref, []byte{b}); err != nil {
+			if err := postWrite(t.Context(), x.Ref, []byte{b}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -136,6 +136,13 @@ func callWrite(ctx context.Context, x ref.Ref, data []byte) error {
 	return c.Stream()
 }
 
+// postWrite sends write as a one-way message that is no item.
+func postWrite(ctx context.Context, x ref.Ref, data []byte) error {
+	c := ref.Begin(vat.OneWay(ctx), x, write, one, len(data))
+	c.Params().SetData(0, data)
+	return ref.Run(c)
+}
+
 func polite(_ context.Context, name string) (string, error) { return "Hello, " + name, nil }
 
 // A pair is two vats, one of which serves a shop.

@@ -68,6 +68,6 @@ func (x Ref) IsSame(y Object) bool { return x.inner().IsSame(engine.RefIn(y)) }
 func (x Ref) Resolve(ctx context.Context) error { return x.inner().Resolve(ctx) }
 
 // WaitStreaming waits until all streaming calls on x have returned, and returns the error of the first one that failed.
-// Until then, later streaming calls on x fail with that error, because the object may have missed the failed call's
-// data. If goroutines share x, each whose own call has failed gets the error, too.
+// That is vat.StreamMoved if they have gone to several instances. Until it has returned an error, all later calls and messages
+// on x fail with it. If goroutines share x, each whose own call has failed gets the error, too.
 func (x Ref) WaitStreaming(ctx context.Context) error { return x.inner().WaitStreaming(ctx) }

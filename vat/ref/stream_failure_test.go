@@ -31,7 +31,7 @@ func newFull(done *atomic.Int32) *shop {
 	}
 }
 
-// TestStreamFailure makes other calls after a streaming call that has failed. The first one returns the error, and is not made.
+// TestStreamFailure makes other calls after a streaming call that has failed. They return the error until WaitStreaming has.
 func TestStreamFailure(t *testing.T) { forBoth(t, testStreamFailure) }
 
 func testStreamFailure(t *testing.T, newPair starter) {
@@ -46,9 +46,7 @@ func testStreamFailure(t *testing.T, newPair starter) {
 		}
 		synctest.Wait()
 		wantFull(t, "the next call", greet())
-		if err := greet(); err != nil || done.Load() != 1 {
-			t.Errorf("the call after that = %v, and %d calls ran, want 1", err, done.Load())
-		}
+		wantFull(t, "the call after that", greet())
 		wantFull(t, "another write", write())
 		wantFull(t, "WaitStreaming()", p.shop.WaitStreaming(t.Context()))
 
@@ -57,8 +55,10 @@ func testStreamFailure(t *testing.T, newPair starter) {
 		}
 		synctest.Wait()
 		wantFull(t, "another write", write())
-		if err := greet(); err != nil {
-			t.Errorf("a call after a write has returned the error = %v", err)
+		wantFull(t, "a call after a write has returned the error", greet())
+		wantFull(t, "WaitStreaming()", p.shop.WaitStreaming(t.Context()))
+		if err := greet(); err != nil || done.Load() != 1 {
+			t.Errorf("the last call = %v, and %d calls ran, want 1", err, done.Load())
 		}
 	})
 }

@@ -300,10 +300,10 @@ interface Serving {
   # started. Vats without this interface answer unimplemented, as soon as the object gets to the call.
   # busy says, for people, which method keeps the calls waiting. It is empty if none does for long.
 
-  limit @1 () -> (count :UInt64, bytes :UInt64, begun :UInt32);
+  limit @1 () -> (count :UInt64, bytes :UInt64, begun :UInt32, isFree :Bool);
   # Returns at once how many one-way messages and streaming calls the object's mailbox holds, and how many bytes of their parameters.
   # A sender keeps no more than that in flight. 0, or an exception: unknown. begun changes when the object begins a call, or
-  # finishes a message.
+  # finishes a message. isFree says that the object is idle, or runs a message that waits for no call.
 }
 
 interface Described {
@@ -421,12 +421,13 @@ interface Batch {
   # A vat with the feature batches answers this itself, if the call's target is one of its own objects. If the target is a promise,
   # is narrowed, or forwards calls, it answers unimplemented. So an empty batch asks whether an import takes batches.
 
-  deliver @0 (messages :Data) -> (failures :List(Failure), obsoleteIsExact :Bool);
+  deliver @0 (messages :Data) -> (failures :List(Failure), obsoleteIsExact :Bool, isUnstored :Bool);
   # Calls methods of the object in order, drops their results, and returns when all have returned. A failure doesn't affect the later
   # ones. There are at most 256 messages. Each has a header with three little-endian numbers: the interface id in 8 bytes, the method
   # id in 4, and a length in 4. The parameters follow, as one segment of that length, without capabilities. It has from 8 to 1,024 bytes,
   # or more with the feature largeMessages.
   # If this call belongs to a stream (see CallContext), so do its messages, and it fails with the first of them that fails.
+  # isUnstored says that a durable object has run one of these items without a write. A single such item has the same results.
   #
   # The messages get the metadata of their batch, which must have no idempotency key. The last detail of a stream's exception has the
   # id passedDetail, and one byte: how many messages have succeeded. It is left out for 0.

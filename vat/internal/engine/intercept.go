@@ -132,7 +132,7 @@ func (c *Call) outlive(passed, given context.Context) context.Context {
 	}
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(passed))
 	stopTimer := context.CancelFunc(func() {})
-	if deadline, ok := passed.Deadline(); ok && c.mode != posted {
+	if deadline, ok := passed.Deadline(); ok && c.mode != posted && c.options.OneWayItem == nil {
 		ctx, stopTimer = context.WithDeadline(ctx, deadline)
 	}
 	stop := context.AfterFunc(given, func() {

@@ -19,6 +19,8 @@ type outbox struct {
 	// validFor is Engine.relayChanges plus one if only a relay can change the route, and otherwise 0.
 	validFor atomic.Uint64
 
+	sent atomic.Pointer[sentMessages] // see countMessage; usually nil
+
 	mu   sync.Mutex // guards what follows
 	open *parcel    // takes more messages, because it is the reference's latest event; may be nil
 }

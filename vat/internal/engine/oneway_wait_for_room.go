@@ -69,7 +69,7 @@ func senderFor(ctx context.Context, c *mailbox.Credit) mailbox.Sender {
 // waitOn returns a wait for l, the lane of r.
 func (r *Ref) waitOn(ctx context.Context, e *Engine, l *flow.Lane, m mode) *roomWait {
 	local, _ := l.Local.(*binding)
-	return &roomWait{e: e, ctx: ctx, sender: senderOf(ctx), isOneWay: m == posted, local: local, to: r, lane: l}
+	return &roomWait{e: e, ctx: ctx, sender: senderOf(ctx), isOneWay: m == posted || callctx.OptionsOf(ctx).IsOneWay, local: local, to: r, lane: l}
 }
 
 // credit returns what w waits for, unless that is a window or a trunk.
@@ -189,8 +189,8 @@ func (w *roomWait) vat() *Engine { return w.e }
 
 // awaitQueue waits for room in the write queue of the connection to host.
 func (c *Call) awaitQueue(ctx context.Context, host *session.Session) error {
-	switch {
-	case c.mode == posted && callctx.OptionsOf(ctx).IsTry: // Hooks may have replaced c.options.
+	switch ctx = c.roomContext(ctx); {
+	case c.mode.waitsForRoom() && callctx.OptionsOf(ctx).IsTry: // Hooks may have replaced c.options.
 		if c.e.Connections.AwaitRoom(doneContext, host) != nil {
 			return errQueueFull
 		}

@@ -1,68 +1,49 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
-	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/streams"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
 // This file is for a method that returns while its own stream items are under way.
 
-// awaitArrivals waits until the items that m has sent on its parameters are in their object's vat. The results could overtake them on
-// another route, and the caller would think that it has got them all. It doesn't wait for them to run, because the caller may take
-// them only after the call.
-func (m *Incoming) awaitArrivals() error {
-	if isStreaming(m.call) || m.ending == tailCalled {
-		return nil
-	}
-	for _, r := range m.params.Refs {
-		if s := r.stream(); s != nil && s.HasOpenItems() && r.e.Load() == m.e {
-			if err := m.awaitArrival(r, r.window.Load()); err != nil {
-				return err
-			}
+// awaitItems waits for the items that were sent on the parameter r so far, and returns their error.
+func (m *Incoming) awaitItems(r *Ref) (err error) {
+	for w := range r.windows(streams.Caller{}) {
+		link, woken := (*streams.Link)(nil).Pass(&w.Stream, streams.Caller{}), make(signal, 1)
+		if link == nil {
+			continue
 		}
-	}
-	return nil
-}
-
-func (m *Incoming) awaitArrival(r *Ref, w *flow.Window) error {
-	arrived, isDetour, isReleased := make(chan error, 1), false, false
-	m.e.Loop.Run(func() {
-		to := r.destination()
-		host := session.HostOf(session.Behind(to, nil))
-		if isReleased = to == releasedTarget; isReleased {
-			host = r.host.Load()
-		}
-		if isDetour = host != nil && !m.call.Results.ReturnsTo(host); isDetour && !isReleased {
-			m.e.PutAs(nil, to, rpc.NoOp, nil, func(_ capnp.Struct, err error) turns.Task {
-				if e, ok := err.(*rpc.Exception); ok && e.Type == rpc.NotImplemented {
-					err = nil
+		for link.Await(woken) == streams.Pending && m.Err() == nil {
+			m.GoOn()
+			waitFor(m, m.e.backlogOf(w), func() {
+				select {
+				case <-woken:
+				case <-m.Done():
 				}
-				arrived <- err
-				return nil
 			})
 		}
-	})
-	if !isDetour {
-		return nil
+		if link.Await(woken) == streams.Pending {
+			link.Leave(woken)
+			return m.Err()
+		}
+		err = cmp.Or(err, fault.OfItem(link.Finish(nil)))
 	}
-	m.GoOn()
-	if isReleased { // No marker can follow the items any more.
-		return r.drain(m, w)
-	}
-	select {
-	case err := <-arrived:
-		return err
-	case <-m.Done():
-		return m.Err()
-	}
+	return err
 }
+
+// A signal is a streams.Waiter with a buffer of one.
+type signal chan struct{}
+
+func (s signal) Wake() { lock.Signal(s) }
 
 // delayResults replaces each reference in the results on which items are under way: see session.Core.AfterItems.
 func (m *Incoming) delayResults() {

@@ -57,14 +57,6 @@ func CallerFor(ctx context.Context) streams.Caller {
 	return by
 }
 
-// via returns by for a call on r. The references from one Source can share a window: see unfinished.
-func (r *Ref) via(by streams.Caller) streams.Caller {
-	if r.source != nil {
-		by.Via.Slot = reflect.ValueOf(r).Pointer()
-	}
-	return by
-}
-
 // unfinished returns the window of a caller's stream on any reference from s, or nil. A program may call a kind's At for each item,
 // and again for the final call. s may be nil.
 func (s *Source) unfinished(by streams.Caller) *flow.Window {

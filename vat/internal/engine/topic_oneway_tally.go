@@ -207,6 +207,9 @@ func (s *subscription) trace() trace {
 		return t
 	}
 	t.what = "the topic's messages"
+	if _, isOfMethod := s.TallyOwner.(*sentMessages); isOfMethod {
+		t.what = "the messages that it has sent to a parameter"
+	}
 	if b := s.local.Load(); b != nil {
 		t.place = s.placeIn(b)
 	}

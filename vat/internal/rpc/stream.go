@@ -53,6 +53,9 @@ func (c *CallContext) StreamLink() *streams.Link {
 // IsItem reports whether c, which may be nil, is that of a stream item.
 func (c *CallContext) IsItem() bool { return c != nil && c.IsStreaming && c.Stream != 0 }
 
+// Continues reports whether c, which may be nil, follows earlier items of the stream OrderedBy.
+func (c *CallContext) Continues() bool { return c != nil && (c.ContinuesStream || c.Behind != 0) }
+
 // OrderedBy returns the stream whose order the call has to keep, or 0. c may be nil.
 func (c *CallContext) OrderedBy() uint32 {
 	if c == nil {

@@ -29,7 +29,7 @@ func (r *Response) failStream(err error) {
 // then drops c.
 func (c *Call) isOver() bool {
 	if response := c.Results; response.state == responseOpen {
-		if c.Caller == nil || c.Caller.Stream == 0 {
+		if c.Caller.OrderedBy() == 0 {
 			return false
 		}
 		err := response.vat.cfg.Streams.Failure(c.Caller)

@@ -53,23 +53,21 @@ func (w *withheld) Put(msg graph.Message) {
 	outer.observe(w)
 	w.inner.enter()
 	defer w.inner.Release()
-	if w.link.PassesOpenItems() {
+	for _, id := range w.link.OpenPassed() {
 		for _, passed := range w.call.Caps {
-			outer.vat.sendBarrier(passed)
+			outer.vat.sendBarrier(passed, id)
 		}
 	}
 	w.to.Put(&w.call)
 	w.update()
 }
 
-var barrierCaller = &rpc.CallContext{IsStreaming: true}
-
-// sendBarrier keeps the recipient's calls behind the items, if to is a pool. They don't wait for items that have called Go: those
-// may belong to a pipe, and wait for just these calls.
-func (v *Core) sendBarrier(to graph.Destination) {
+// sendBarrier keeps the recipient's calls behind the items of a stream, if to is a pool. They can't wait for items that have called
+// Go, which may be waiting for just these calls. So the host fails the stream if one overtakes such an item.
+func (v *Core) sendBarrier(to graph.Destination, stream uint32) {
 	results := v.NewResponse(nil)
 	results.whenReturned(results.Release)
-	to.Put(&Call{Method: rpc.Barrier, Caller: barrierCaller, Results: results, MayLead: true})
+	to.Put(&Call{Method: rpc.Barrier, Caller: &rpc.CallContext{IsStreaming: true, Behind: stream}, Results: results, MayLead: true})
 }
 
 // Wake implements streams.Waiter.
@@ -186,9 +184,4 @@ func (d *delayed) end() {
 		ref.Disown()
 		d.to.Release()
 	}
-}
-
-// ReturnsTo reports whether the results of r go straight back to the peer of s.
-func (r *Response) ReturnsTo(s *Session) bool {
-	return r != nil && r.answer != nil && r.answer.s == s && r.answer.isPlainCall()
 }

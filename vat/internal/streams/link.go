@@ -11,8 +11,8 @@ type Link struct {
 	ID        uint32 // of the stream on the call's own reference, for its host; may be 0
 	Continues bool   // The stream has earlier items, which must have gone to the same object.
 
-	stream *Stream // of an item
-	by     Caller  // of an item
+	stream *Stream // of an item or a message
+	by     Caller  // the same
 	parts  []part  // the items that the call's results wait for
 }
 
@@ -22,7 +22,7 @@ type Kind uint8
 const (
 	OfCall Kind = iota
 	OfItem
-	OfMessage // A one-way message stays behind the calls of a stream, but doesn't depend on their outcome.
+	OfMessage // A one-way message stays behind the calls of a stream, and doesn't run if an item has failed.
 )
 
 // A part is the items of one stream that were sent before a call.
@@ -37,14 +37,15 @@ type part struct {
 // Message is the link of a one-way message that has no stream ahead of it.
 var Message = &Link{Kind: OfMessage}
 
-// Behind returns the link for a one-way message on the reference of s, which may be nil.
-func (s *Stream) Behind() *Link {
-	if s == nil || !s.HasOpenItems() {
-		return Message
-	}
+// Behind returns the link for a one-way message on the reference of s. If there is an error, the message must not be sent.
+func (s *Stream) Behind(by Caller) (*Link, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &Link{Kind: OfMessage, ID: s.id}
+	all := s.runsLocked(by)
+	if all == (runs{}) {
+		return Message, nil
+	}
+	return &Link{Kind: OfMessage, ID: s.id, stream: s, by: by}, s.refusalLocked(all)
 }
 
 // Follow returns l with the items of s, for a call on the reference of s. l, s and the result may be nil.
@@ -122,9 +123,14 @@ func (l *Link) Passes() bool {
 	return slices.ContainsFunc(l.parts, func(p part) bool { return p.isPassed })
 }
 
-// PassesOpenItems is like Passes, for items that haven't ended.
-func (l *Link) PassesOpenItems() bool {
-	return slices.ContainsFunc(l.parts, func(p part) bool { return p.isPassed && p.stream.HasOpenItems() })
+// OpenPassed returns the IDs of the streams that the call passes on while they have items that haven't ended.
+func (l *Link) OpenPassed() (ids []uint32) {
+	l.each(func(p part) {
+		if p.isPassed && p.stream.HasOpenItems() {
+			ids = append(ids, p.stream.id)
+		}
+	})
+	return ids
 }
 
 // Refusal reports the error of an item on the call's own reference, if that is known already. Then the call must not be sent. l may
@@ -134,7 +140,7 @@ func (l *Link) Refusal() (err error) {
 		l.each(func(p part) {
 			if err == nil && !p.isPassed && p.stream.doubt == certain {
 				if err = p.errLocked(); err != nil {
-					p.stream.reportLocked(p.runs[:]...)
+					p.stream.reportLocked(p.runs)
 				}
 			}
 		})
@@ -263,7 +269,7 @@ func (l *Link) Finish(own error) (err error) {
 			p.checkDelayLocked()
 		}
 		if failure := p.errLocked(); failure != nil {
-			p.stream.reportLocked(p.runs[:]...)
+			p.stream.reportLocked(p.runs)
 			err = cmp.Or(err, failure)
 		}
 	})

@@ -11,10 +11,16 @@ const movedCode errcode.Code = errcode.StreamMoved
 
 // ErrMoved is the error of a call whose stream has gone to another object. It has the type failed, because repeating only that call
 // would succeed without the items.
-var ErrMoved = errcode.Failed(errors.New("some items of the stream before this call have gone to another object, because the reference "+
-	"has moved or is balanced: send the stream again, or to a reference from Lookup"), movedCode)
+var ErrMoved = moved("some items of the stream have gone to another object, because the reference has moved or is balanced")
 
-// IsMoved reports whether err is ErrMoved, of any vat.
+// ErrRestarted is like ErrMoved, for a call that another instance of the same object gets.
+var ErrRestarted = moved("earlier items of the stream were only in the memory of an instance that has restarted or moved since")
+
+func moved(why string) error {
+	return errcode.Failed(errors.New(why+": call WaitStreaming, and send the stream again"), movedCode)
+}
+
+// IsMoved reports whether err is one of these two, of any vat.
 func IsMoved(err error) bool { return errors.Is(err, movedCode) }
 
 // A Relay passes calls on to an object that can change.
@@ -28,40 +34,66 @@ const Several = 1<<32 - 1
 
 // A stop is a relay on the route of a run, and its object when the first item passed.
 type stop struct {
-	relay  Relay
-	object uint32
+	relay   Relay
+	object  uint32
+	isLossy bool // see Link.Pin
 }
 
 // Visit is called when a relay is about to pass the call on to its object. It returns false if the relay has to refuse it with ErrMoved.
 func (l *Link) Visit(relay Relay) (mayPass bool) {
-	if l.Kind == OfItem {
-		l.stream.visit(l.by, relay)
-	}
-	mayPass = true
+	return (l.stream == nil || l.stream.visit(l, relay)) && !l.HasMoved()
+}
+
+// HasMoved reports whether the items that the call follows have gone to another object than the call would.
+func (l *Link) HasMoved() (has bool) {
 	l.each(func(p part) {
 		if !p.isPassed && p.stream.doubt == certain && p.checkRouteLocked() {
-			mayPass = false
+			has = true
 		}
 	})
-	return mayPass
+	return has
 }
 
-func (s *Stream) visit(by Caller, relay Relay) {
+// visit is Visit for an item or a message. An item that was accepted before the move goes on, so that a log loses nothing.
+func (s *Stream) visit(l *Link, relay Relay) (mayPass bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, r := range s.runsLocked(by) {
+	all := s.runsLocked(l.by)
+	if l.Kind == OfMessage {
+		return !part{runs: all}.checkRouteLocked()
+	}
+	for _, r := range all {
 		if r != nil {
-			r.addStop(stop{relay, relay.Object()})
+			r.addStop(stop{relay: relay, object: relay.Object()})
+		}
+	}
+	return true
+}
+
+// Pin records that the effect of the item l is lost when relay leaves the given object.
+func (l *Link) Pin(relay Relay, object uint32) {
+	l.stream.mu.Lock()
+	defer l.stream.mu.Unlock()
+	for _, r := range l.stream.runsLocked(l.by) {
+		if r != nil {
+			r.addStop(stop{relay, object, true})
 		}
 	}
 }
 
-// addStop keeps the first object of each relay.
+// addStop keeps the first object of each relay, and notes a second one.
 func (r *run) addStop(x stop) {
-	if !slices.ContainsFunc(r.route, func(other stop) bool { return other.relay == x.relay }) {
+	if i := slices.IndexFunc(r.route, func(other stop) bool { return other.relay == x.relay }); i < 0 {
 		r.route = append(r.route, x)
+	} else if first := r.route[i]; first.object == Several {
+		r.isSpread = true
+	} else if first != x {
+		r.hasMoved = true
 	}
 }
+
+// hasLeft is like isStale, but false for a group, whose items may go on, and for a relay that refuses items itself.
+func (x stop) hasLeft() bool { return x.object != Several && !x.isLossy && x.isStale() }
 
 // isStale reports whether the relay would send a call to another object now.
 func (x stop) isStale() bool { return x.object == Several || x.relay.Object() != x.object }

@@ -17,29 +17,25 @@ type Sender struct {
 type Caller struct {
 	Sender
 	For Sender // whose items the call follows if Sender has none; may be zero
-
-	// Via stands for the reference, if several share the Stream, so that a call on one doesn't take the error of another. It may be zero.
-	Via Sender
 }
 
 // A Stream records the items on one reference. It must not be copied.
 //
 // Each item belongs to two runs: that of the whole reference, and that of its sender. A run ends with the next call that succeeds,
-// or when its error has been reported. Any sender's call ends the reference's run, so a stream can be handed from one goroutine to
-// another. Only a sender's own call ends its run, so goroutines that share a reference can't take each other's errors.
-//
-// Apart from the runs, the first failure refuses further items until Reset.
+// or with the Reset that returns its error. Any sender's call ends the reference's run, so a stream can be handed from one goroutine
+// to another. Only a sender itself ends its run, so goroutines that share a reference can't take each other's errors.
 type Stream struct {
-	next      atomic.Pointer[Link] // for more items of the latest sender; may be nil
-	hasFailed atomic.Bool          // failed is set
-	open      atomic.Int32         // items in the list
+	hasFailed atomic.Bool  // failed is set
+	open      atomic.Int32 // items in the list
 
 	mu             sync.Mutex // guards what follows, and the runs and items
 	id             uint32
 	isFinal        bool // see NewFinal
+	reportsOnce    bool // see New
 	isClosed       bool
 	doubt          doubt
 	begun          uint64 // the number of the latest item
+	renewed        uint64 // what begun was when s got its ID
 	delayed        uint64 // what begun was at the latest Link.Delay
 	oldest, newest *Item  // a doubly linked list of the items that haven't ended
 	all            *run   // of the whole reference; may be nil
@@ -59,10 +55,10 @@ type run struct {
 	open         int     // items that haven't ended
 	failure      failure
 	route        []stop
-	hasMoved     bool  // Its items have gone to another object than a later call.
-	isBrief      bool  // It is that of a Caller.Via, and ends with its items: a program may make a reference for each.
+	hasMoved     bool  // Its items have gone to another object than a later item or call.
+	isSpread     bool  // Its items have gone to the members of a group.
 	isResumed    bool  // It has such items.
-	isReported   bool  // It has ended with an error.
+	isReported   bool  // The program has got its error.
 	isHandedOver bool  // see Item.HandOver
 	link         *Link // for its further items; may be nil
 }
@@ -84,12 +80,8 @@ func (f *failure) add(number uint64, err error) {
 // Init gives s its first ID, which should be random.
 func (s *Stream) Init(id uint32) { s.id = max(id, 1) }
 
-// New returns a stream with the given ID: see Init.
-func New(id uint32) *Stream {
-	s := new(Stream)
-	s.Init(id)
-	return s
-}
+// New returns a stream for senders that can't call Reset. Its runs end when a call has returned their error.
+func New(id uint32) *Stream { return &Stream{id: max(id, 1), reportsOnce: true} }
 
 // NewFinal returns a stream that has no ID, and reports an error to every later call. It suits a two-party peer, which has no way to
 // say that it starts over.
@@ -101,12 +93,11 @@ func (s *Stream) HasFailed() bool { return s.hasFailed.Load() }
 // HasOpenItems reports whether any item hasn't ended.
 func (s *Stream) HasOpenItems() bool { return s.open.Load() > 0 }
 
-// IsUnfinished reports whether a sender has items that haven't ended, or an error that it hasn't got.
+// IsUnfinished reports whether a sender has items that no call has vouched for.
 func (s *Stream) IsUnfinished(by Sender) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := s.runOfLocked(by)
-	return r != nil && (r.open > 0 || r.failure.err != nil)
+	return s.runOfLocked(by) != nil
 }
 
 // IsIdle reports whether later calls have nothing to follow.
@@ -124,7 +115,6 @@ func (s *Stream) Continue(earlier *Stream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.earlier = slices.DeleteFunc(append(slices.Clone(s.earlier), earlier), s.absorbLocked)
-	s.next.Store(nil)
 }
 
 // absorbLocked moves what is left of an earlier stream to s, if its items have ended, and reports whether it has.
@@ -155,9 +145,6 @@ func (s *Stream) absorbLocked(earlier *Stream) bool {
 
 // Next returns the link for a sender's next item. If there is an error, the item must not be sent.
 func (s *Stream) Next(by Caller) (*Link, error) {
-	if l := s.next.Load(); l != nil && l.by == by {
-		return l, nil
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed != nil && s.failed.isHandedOver {
@@ -168,58 +155,55 @@ func (s *Stream) Next(by Caller) (*Link, error) {
 		s.endLocked(own)
 		own = nil
 	}
-	l := own.cachedLink(s.id, by)
-	if l == nil {
-		l = &Link{Kind: OfItem, ID: s.id, Continues: s.all != nil || len(s.bySender) > 0, stream: s, by: by}
+	continues, err := s.begun > s.renewed && (s.all != nil || len(s.bySender) > 0), s.refusalLocked(runs{s.all, own})
+	if own != nil && own.link != nil && own.link.ID == s.id && own.link.Continues == continues {
+		return own.link, err
 	}
-	if err := cmp.Or(s.failed.err(), own.err(), s.runOfLocked(by.Via).err()); err != nil {
-		return l, err
-	}
+	l := &Link{Kind: OfItem, ID: s.id, Continues: continues, stream: s, by: by}
 	if own != nil {
 		own.link = l
 	}
-	if l.Continues {
-		s.next.Store(l)
+	return l, err
+}
+
+// refusalLocked returns why nothing may follow the runs, or nil. The program gets that error.
+func (s *Stream) refusalLocked(all runs) error {
+	err := cmp.Or(s.failed.err(), all[1].err())
+	for _, r := range all {
+		if r != nil && s.doubt == certain && (r.hasMoved || slices.ContainsFunc(r.route, stop.hasLeft)) {
+			r.hasMoved, err = true, cmp.Or(err, ErrMoved)
+		}
 	}
-	return l, nil
-}
-
-func (r *run) cachedLink(id uint32, by Caller) *Link {
-	if r == nil || r.link == nil || r.link.ID != id || r.link.by != by {
-		return nil
+	if err != nil && !s.reportsOnce {
+		s.reportLocked(all)
 	}
-	return r.link
+	return err
 }
 
-// Refused records that the sender of an item has got an error for it at once, and so knows that its stream is incomplete.
-func (s *Stream) Refused(by Caller) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	r := s.runsLocked(by)
-	s.reportLocked(r[:]...)
-}
-
-// Reset reports the first failure, or else that of a sender, and lets s take items again. It doesn't report a move. The result is an
-// Error, unless the program has got the failure before.
+// Reset returns the error of the stream, or else that of a sender, and lets s take items again. The error of an item is an Error,
+// unless the program has got it before.
 func (s *Stream) Reset(by Caller) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.runsLocked(by)
-	err := cmp.Or(s.failed.err(), r[1].err(), r[2].err())
-	if err != nil {
-		if own := cmp.Or(r[1].ifResumed(), r[2].ifResumed(), s.failed); own != nil && !own.isReported {
-			err = &Error{err, own.resumed}
-		}
-		s.reportLocked(r[1:]...)
-	} else {
-		for _, ended := range r {
-			if ended != nil && ended.open == 0 {
-				ended.isResumed = false
-			}
-		}
+	err := cmp.Or(s.failed.err(), r[1].err())
+	if own := cmp.Or(r[1].ifResumed(), s.failed); err != nil && own != nil && !own.isReported {
+		err = &Error{err, own.resumed}
 	}
-	if s.failed != nil {
+	if s.failed != nil || r[0].isSplit() {
 		s.renewLocked()
+	}
+	if slices.ContainsFunc(r[:], (*run).isSplit) {
+		err = cmp.Or(err, ErrMoved)
+	}
+	if err != nil {
+		s.reportLocked(runs{1: r[1]})
+		s.endLocked(r[1])
+	}
+	for _, ended := range r {
+		if ended != nil && ended.open == 0 {
+			ended.isResumed = false
+		}
 	}
 	return err
 }
@@ -228,16 +212,15 @@ func (s *Stream) Reset(by Caller) error {
 func (s *Stream) failLocked(r *run) {
 	s.failed = cmp.Or(s.failed, r)
 	s.hasFailed.Store(true)
-	s.next.Store(nil)
 }
 
 // renewLocked forgets the failure. Hosts remember the failed ID, so s gets another one.
 func (s *Stream) renewLocked() {
-	s.reportLocked(s.all)
+	s.reportLocked(runs{s.all})
+	s.endLocked(s.all)
 	const step = 0x9e3779b1 // odd, so no ID comes twice
-	s.id, s.failed = max(s.id+step, 1), nil
+	s.id, s.failed, s.renewed = max(s.id+step, 1), nil, s.begun
 	s.hasFailed.Store(false)
-	s.next.Store(nil)
 }
 
 // Close says that the program can't get an error from s any more. It returns the function that reports a failure which the program has
@@ -260,6 +243,8 @@ func (r *run) err() error {
 	return r.failure.err
 }
 
+func (r *run) isSplit() bool { return r != nil && (r.hasMoved || r.isSpread) }
+
 // mayFail reports whether r, which may be nil, has anything left to go wrong in this vat.
 func (r *run) mayFail() bool {
 	return r != nil && (r.open > 0 || r.failure.err != nil || r.hasMoved || len(r.route) > 0)
@@ -272,11 +257,11 @@ func (s *Stream) runOfLocked(by Sender) *run {
 	return nil
 }
 
-// runs are those of the whole Stream, of a Caller's sender, and of Caller.Via. Each may be nil.
-type runs [3]*run
+// runs are those of the whole Stream, and of a Caller's sender. Each may be nil.
+type runs [2]*run
 
 func (s *Stream) runsLocked(by Caller) runs {
-	return runs{s.all, cmp.Or(s.runOfLocked(by.Sender), s.runOfLocked(by.For)), s.runOfLocked(by.Via)}
+	return runs{s.all, cmp.Or(s.runOfLocked(by.Sender), s.runOfLocked(by.For))}
 }
 
 // needRunLocked returns the run for a sender's next item.
@@ -293,29 +278,27 @@ func (s *Stream) needRunLocked(by Sender) *run {
 	return r
 }
 
-// reportLocked ends runs whose error the program gets. They may be nil.
-func (s *Stream) reportLocked(runs ...*run) {
-	if s.isFinal {
-		return
-	}
+// reportLocked records that the program gets the error of the runs.
+func (s *Stream) reportLocked(all runs) {
 	s.lost.remove()
 	s.lost = nil
-	for _, r := range runs {
+	for _, r := range all {
 		if r != nil {
 			r.isReported = true
+		}
+		if s.reportsOnce {
 			s.endLocked(r)
 		}
 	}
 }
 
-// endLocked makes later items begin a new run in place of r.
+// endLocked makes later items begin a new run in place of r, which may be nil.
 func (s *Stream) endLocked(r *run) {
 	if s.all == r {
 		s.all = nil
-	} else if s.bySender[r.sender.Slot] == r {
+	} else if r != nil && s.bySender[r.sender.Slot] == r {
 		delete(s.bySender, r.sender.Slot)
 	}
-	s.next.Store(nil)
 }
 
 // An Item is a streaming call that was sent, or a batch of them.
@@ -362,11 +345,6 @@ func (x *Item) joinCallerLocked(by Caller) {
 	if by.Sender.Slot != 0 {
 		x.joinLocked(x.stream.needRunLocked(by.Sender))
 	}
-	if by.Via.Slot != 0 {
-		r := x.stream.needRunLocked(by.Via)
-		r.isBrief = true
-		x.joinLocked(r)
-	}
 }
 
 func (x *Item) joinLocked(r *run) {
@@ -409,14 +387,14 @@ func (x *Item) end(err error, lost *Loss) (due []func()) {
 		if err != nil {
 			r.failure.add(x.number, err)
 		}
-		if r.isBrief && r.open == 0 && r.failure.err == nil {
-			s.endLocked(r)
-		}
 	}
 	if err == nil {
 		return s.wakeLocked()
 	}
 	x.hasFailed = true
+	if IsMoved(err) && s.all == x.runs[0] {
+		s.markMovedLocked()
+	}
 	if s.failed == nil && lost != nil && !x.runs[0].isReported {
 		if s.isClosed {
 			due = append(due, lost.Report)

@@ -51,7 +51,7 @@ func slowWrite(context.Context, []byte) error {
 }
 
 func postChunk(x files.Sink) func(context.Context) error {
-	return func(ctx context.Context) error { return x.Write(vat.OneWay(ctx), make([]byte, chunkBytes)) }
+	return func(ctx context.Context) error { return postData(x, vat.OneWay(ctx), make([]byte, chunkBytes)) }
 }
 
 // postChunks sends n chunks on each reference, concurrently.
@@ -189,7 +189,7 @@ func TestLimitIsSameOnEveryRoute(t *testing.T) {
 					x, _ = h.relayAt("one")
 				}
 				chunk := make([]byte, size)
-				if n := fill(h.Context(), func(ctx context.Context) error { return x.Write(vat.OneWay(ctx), chunk) }); n != want {
+				if n := fill(h.Context(), func(ctx context.Context) error { return postData(x, vat.OneWay(ctx), chunk) }); n != want {
 					t.Errorf("%s: %d messages of %d bytes were accepted, want %d", route, n, size, want)
 				}
 			}, "one", "two")
@@ -205,7 +205,7 @@ func TestCycleWithInterceptors(t *testing.T) {
 			h.start("two", withInterceptor(callNext))
 			send := func(ctx context.Context, to files.Sink) error {
 				if isOneWay {
-					ctx = vat.OneWay(ctx)
+					return postData(to, vat.OneWay(ctx), make([]byte, chunkBytes))
 				}
 				return to.Write(ctx, make([]byte, chunkBytes))
 			}
@@ -222,7 +222,7 @@ func TestCycleWithInterceptors(t *testing.T) {
 				return err
 			})
 			worker = h.sinkAt("two", "one", func(ctx context.Context, _ []byte) error { return send(ctx, coordinator) })
-			_ = coordinator.Write(vat.OneWay(h.Context()), nil)
+			_ = postData(coordinator, vat.OneWay(h.Context()), nil)
 			time.Sleep(time.Second)
 			if replies.Load() != jobs {
 				t.Errorf("with one-way messages %v: %d of %d replies have arrived", isOneWay, replies.Load(), jobs)

@@ -26,7 +26,7 @@ const featureLargeMessages transport.Features = 1 << vatnet.Feature_largeMessage
 // warmSink sends enough messages for a reference to find out whether its object takes batches.
 func (l *busyLink) warmSink(x files.Sink) files.Sink {
 	for range 100 {
-		l.check(x.Write(l.oneWay, nil))
+		l.check(postData(x, l.oneWay, nil))
 	}
 	time.Sleep(time.Second)
 	return x
@@ -58,7 +58,7 @@ func TestLargeMessagesAreBatched(t *testing.T) {
 				}
 				calls := l.whileBobIsBusy(func() {
 					for _, item := range []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19} {
-						l.check(x.Write(l.oneWay, append([]byte{item}, make([]byte, tt.size-1)...)))
+						l.check(postData(x, l.oneWay, append([]byte{item}, make([]byte, tt.size-1)...)))
 					}
 				})
 				if calls != tt.calls && engine.HasFastPath() {
@@ -83,8 +83,8 @@ func TestLargeBatchedMessageHasNoReadLimit(t *testing.T) {
 			return err
 		}))
 		l.whileBobIsBusy(func() {
-			l.check(x.Write(l.oneWay, make([]byte, 2000)))
-			l.check(x.Write(l.oneWay, make([]byte, 2000)))
+			l.check(postData(x, l.oneWay, make([]byte, 2000)))
+			l.check(postData(x, l.oneWay, make([]byte, 2000)))
 		})
 		if time.Sleep(time.Second); l.bob.DeadLetters() > 0 {
 			t.Errorf("%d dead letters", l.bob.DeadLetters())
@@ -101,14 +101,14 @@ func TestLargeMessagesWaitForQueue(t *testing.T) {
 			for range receivers {
 				x := files.Sink(l.from("bob", new(tape).spawn(l.world, "alice")))
 				for range 4 {
-					l.check(x.Write(l.oneWay, nil))
+					l.check(postData(x, l.oneWay, nil))
 				}
 				all = append(all, x)
 			}
 			time.Sleep(time.Second)
 			data := make([]byte, 8<<10)
 			for i := range 800 {
-				l.check(all[i%receivers].Write(l.oneWay, data))
+				l.check(postData(all[i%receivers], l.oneWay, data))
 			}
 			if time.Sleep(time.Second); l.bob.DeadLetters() > 0 {
 				t.Errorf("%d dead letters with %d receivers", l.bob.DeadLetters(), receivers)

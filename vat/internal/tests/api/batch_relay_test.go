@@ -91,7 +91,7 @@ func onRelayedStream(t *testing.T, f func(*relayedStream)) {
 		s.target = tr.from("bob", s.tape.spawn(tr.world, "alice"))
 		s.connect(s.target)
 		for range 5 {
-			_ = files.Sink(s.x).Write(vat.OneWay(tr.Context()), nil)
+			_ = postData(files.Sink(s.x), vat.OneWay(tr.Context()), nil)
 		}
 		time.Sleep(time.Second)
 		f(s)
@@ -113,7 +113,7 @@ func (s *relayedStream) write(ctx context.Context, first, last byte) {
 // first item begin a batch.
 func (s *relayedStream) inBatch(write func()) int {
 	return callsWhileBusy(s.troupe, s.bob, s.target, func() {
-		_ = files.Sink(s.x).Write(vat.OneWay(s.Context()), nil)
+		_ = postData(files.Sink(s.x), vat.OneWay(s.Context()), nil)
 		write()
 	}) - 1
 }

@@ -146,7 +146,7 @@ func TestContextsOfBatch(t *testing.T) {
 		k := new(hoarder)
 		x, _ := vat.Spawn[files.Sink](w.at("alice").Vat, files.SinkMethods, func() files.SinkServer { return k }, vat.Named("k"))
 		for size := range 1100 {
-			_ = x.Write(vat.OneWay(w.Context()), []byte(strings.Repeat("x", size)))
+			_ = postData(x, vat.OneWay(w.Context()), []byte(strings.Repeat("x", size)))
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()

@@ -59,7 +59,7 @@ func onBusyGroup(t *testing.T, f func(*busyGroup)) {
 		directory := func() names.Directory { return names.Directory(l.bob.Bootstrap(l.Context(), id("dave"))) }
 		g.x = names.FindBalanced[files.Sink](l.bob, directory, "tapes")
 		defer g.x.Release()
-		l.check(g.x.Write(l.oneWay, nil))
+		l.check(postData(g.x, l.oneWay, nil))
 		time.Sleep(time.Minute)
 		f(g)
 	}, nil, nil)
@@ -67,7 +67,7 @@ func onBusyGroup(t *testing.T, f func(*busyGroup)) {
 
 func (g *busyGroup) write(first, last byte) {
 	for n := first; n <= last; n++ {
-		g.check(g.x.Write(g.oneWay, []byte{n}))
+		g.check(postData(g.x, g.oneWay, []byte{n}))
 	}
 }
 
@@ -140,10 +140,10 @@ func TestMessagesFollowPinnedStream(t *testing.T) {
 		defer other.Release()
 
 		for range 5 { // With these in flight, further messages are bundled.
-			l.check(other.Write(l.oneWay, nil))
+			l.check(postData(other, l.oneWay, nil))
 		}
 		l.check(own.Write(l.Context(), nil))
-		l.check(other.Write(l.oneWay, nil))
+		l.check(postData(other, l.oneWay, nil))
 		l.check(own.WaitStreaming(l.Context()))
 		time.Sleep(time.Minute)
 		x.Engine().Loop.Run(func() {

@@ -143,13 +143,13 @@ func (l *busyLink) sendBurst() {
 		}))
 	}
 	for _, s := range all { // A reference's first message waits for a turn.
-		l.check(s.Write(l.oneWay, nil))
+		l.check(postData(s, l.oneWay, nil))
 	}
 	time.Sleep(time.Second)
 	l.bundles.Store(0)
 	calls := l.whileBobIsBusy(func() {
 		for i, s := range all {
-			l.check(s.Write(vat.WithMetadata(l.oneWay, "key", metadata(i)), make([]byte, 900+i)))
+			l.check(postData(s, vat.WithMetadata(l.oneWay, "key", metadata(i)), make([]byte, 900+i)))
 		}
 	})
 	time.Sleep(time.Second)
@@ -225,13 +225,13 @@ func TestBundledMessageEndsInTailCall(t *testing.T) {
 
 func TestBundledMessageHasNoReadLimit(t *testing.T) {
 	withAndWithoutBundles(t, func(l *busyLink) {
-		l.check(l.sink(func(_ context.Context, params capnp.Struct) (err error) {
+		l.check(postData(l.sink(func(_ context.Context, params capnp.Struct) (err error) {
 			for i := 0; i < 5000 && err == nil; i++ {
 				_, err = params.Ptr(0)
 			}
 			l.note(fmt.Sprint(err))
 			return nil
-		}).Write(l.oneWay, make([]byte, 900)))
+		}), l.oneWay, make([]byte, 900)))
 		l.wantLog("<nil>")
 	}, nil, nil)
 }
@@ -239,7 +239,7 @@ func TestBundledMessageHasNoReadLimit(t *testing.T) {
 func TestBundledMessagesFail(t *testing.T) {
 	withAndWithoutBundles(t, func(l *busyLink) {
 		x, dead := ticker.Subscriber(l.atBob(l.mustSpawn(role{name: "x"}))), observeDeadLetters(l.bob)
-		l.check(files.Sink(x).Write(l.oneWay, nil))
+		l.check(postData(files.Sink(x), l.oneWay, nil))
 		l.noteDeadLetter(dead)
 		for _, price := range []uint32{failPrice, panicPrice, exitPrice} {
 			l.send(x, price)
@@ -261,10 +261,10 @@ func TestBundledMessagesCountInLimits(t *testing.T) {
 		withAndWithoutBundles(t, func(l *busyLink) {
 			dead := observeDeadLetters(l.bob)
 			for range 20 {
-				l.check(l.sink(func(ctx context.Context, _ capnp.Struct) error {
+				l.check(postData(l.sink(func(ctx context.Context, _ capnp.Struct) error {
 					time.Sleep(time.Minute)
 					return nil
-				}).Write(l.oneWay, make([]byte, 900)))
+				}), l.oneWay, make([]byte, 900)))
 			}
 			time.Sleep(2 * time.Minute)
 			l.note(fmt.Sprint(len(dead)))
@@ -310,13 +310,13 @@ func burstBeyondQueue(t *testing.T, isWarm bool) {
 		for range 200 {
 			s := l.sink(func(context.Context, capnp.Struct) error { return nil })
 			if isWarm { // A reference learns its connection from its first message.
-				l.check(s.Write(l.oneWay, nil))
+				l.check(postData(s, l.oneWay, nil))
 			}
 			all = append(all, s)
 		}
 		time.Sleep(time.Second)
 		for _, s := range all {
-			l.check(s.Write(l.oneWay, make([]byte, 900)))
+			l.check(postData(s, l.oneWay, make([]byte, 900)))
 		}
 		time.Sleep(time.Second)
 		if n := l.bob.DeadLetters(); n > 0 {
@@ -427,7 +427,7 @@ func TestActorLeavesReturnsToLoop(t *testing.T) {
 			return nil
 		})
 		for range 5 {
-			l.check(x.Write(l.oneWay, make([]byte, rpc.MaxLargeBytes))) // too large for a batch
+			l.check(postData(x, l.oneWay, make([]byte, rpc.MaxLargeBytes))) // too large for a batch
 		}
 		time.Sleep(time.Second)
 		replace := l.vat.Observe(vat.Observer{Messages: []rpccp.Message_Which{rpccp.Message_Which_return}, Tap: func(vat.TapEvent) { <-resume }})

@@ -352,7 +352,7 @@ func TestCycleOfStreams(t *testing.T) {
 			})
 			b := spawn(at, func(ctx context.Context, chunk []byte) error { return toA.Write(ctx, chunk) })
 			toA, toB = files.Sink(h.give(a, "one", at)), files.Sink(h.give(b, at, "one"))
-			_ = files.Sink(a).Write(vat.OneWay(h.Context()), nil)
+			_ = postData(files.Sink(a), vat.OneWay(h.Context()), nil)
 			if time.Sleep(time.Second); replies.Load() != 200 {
 				t.Errorf("%d of 200 replies of %s have arrived", replies.Load(), at)
 			}
