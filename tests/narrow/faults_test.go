@@ -173,12 +173,13 @@ func TestRevokeCancelsCallAtPausedHost(t *testing.T) {
 	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
 		x := w.object(ctx, "narrowed")
 		start(func() error { return x.Tell(ctx, 22, api.Sender{}) })
-		running := *w.running.Load()
-		running.Done()
+		done := (*w.running.Load()).Done()
 		w.pause("carol", 25*time.Second)
 		time.Sleep(time.Millisecond)
 		revoke(t, <-w.grants)
-		if running.Err() == nil { // Done is closed by this, or when the loop goes on.
+		select {
+		case <-done:
+		default:
 			t.Error("the call has gone on")
 		}
 		time.Sleep(10 * time.Second)

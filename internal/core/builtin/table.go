@@ -78,6 +78,7 @@ var table = []row{
 	{Narrowing, 6, "Narrowing.finish", stop.Background, Reserved, Ordinary, ""},
 	{Narrowing, 7, "Narrowing.revokeParent", stop.Background, Reserved | Urgent, Ordinary, ""},
 	{Narrowing, 8, "Narrowing.closing", stop.Background, Reserved, Ordinary, ""},
+	{Narrowing, 9, "Narrowing.expose", stop.Background, Reserved | Urgent, Ordinary, ""},
 
 	{Deadlocks, 0, "Deadlocks.follow", stop.Work, Reserved, Housekeeping, ""},
 

@@ -12,7 +12,13 @@ const PermitWait = 14500 * time.Millisecond
 // parameters or results, ends with the context, even without RelayConfig.Only.
 type Link interface {
 	context.Context
-	IsLink()
+	LinkOwner() LinkOwner
+}
+
+// A LinkOwner is a node's right to serve the links of a shard or a store. It is comparable.
+type LinkOwner interface {
+	// MayLend returns an error if a revocation might not wait for a permit that is lent now. It doesn't block.
+	MayLend() error
 }
 
 // A Grant is the Link of a durable object's grant.
@@ -21,6 +27,8 @@ type Grant struct {
 
 	Object, Name string // the object's ID, and its name for the grant; a derived link has that of its root
 	Actor        string // the object's name in the dashboard, which it also has while it isn't active
+
+	Owner LinkOwner
 
 	// CheckGate is like RelayConfig.Check, only for calls on callbacks and results. They may reach no object that checks a lease.
 	CheckGate func(isCallback bool) error
@@ -42,8 +50,8 @@ type Grant struct {
 	LongestCall func() (age time.Duration, exists bool)
 }
 
-// IsLink implements Link.
-func (*Grant) IsLink() {}
+// LinkOwner implements Link.
+func (g *Grant) LinkOwner() LinkOwner { return g.Owner }
 
 type grantKey struct{}
 

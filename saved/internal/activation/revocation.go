@@ -5,6 +5,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/saved/internal/commit"
+	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A write that revokes grants affects an activation in two ways. Until its commit, no call begins, because that may have come
@@ -52,11 +53,23 @@ func (c *methodContext) awaitConfirmations() error {
 	if latest == nil {
 		return nil
 	}
-	for x := latest; x != nil; x = x.earlier {
-		if err := x.wait(); err != nil {
-			return err
+	done := make(chan error, 1)
+	go func() {
+		for x := latest; x != nil; x = x.earlier {
+			if err := x.wait(); err != nil {
+				done <- err
+				return
+			}
 		}
-	}
-	c.unconfirmed.CompareAndSwap(latest, nil)
-	return nil
+		c.unconfirmed.CompareAndSwap(latest, nil)
+		done <- nil
+	}()
+	return kernel.AwaitRevocation(context.WithoutCancel(c.Context), func(ctx context.Context) error { // The revocation may have canceled c.
+		select {
+		case err := <-done:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
 }

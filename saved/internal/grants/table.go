@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
@@ -17,6 +18,7 @@ import (
 // Config has what the tables of a node share.
 type Config struct {
 	Vat     *vat.Vat
+	Member  *cluster.Node   // may be nil
 	Clock   *clock.Clock    // decides when grants expire
 	Trusted *expiry.Clock   // decides when expired ones may be deleted
 	Nodes   func() []string // for new links

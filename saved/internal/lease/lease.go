@@ -45,7 +45,8 @@ type Lease struct {
 // a slot, and otherwise nil.
 func New(db database.Database, renewed func(context.Context) error) *Lease {
 	lost, lose := context.WithCancelCause(context.Background())
-	l := &Lease{Database: db, Lost: lost, Lose: func() { lose(ErrElsewhere) }, renewed: renewed, permits: newPermits()}
+	l := &Lease{Database: db, Lost: lost, Lose: func() { lose(ErrElsewhere) }, renewed: renewed}
+	l.permits.init()
 	l.held, _ = db.(database.Held)
 	return l
 }

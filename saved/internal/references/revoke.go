@@ -52,8 +52,8 @@ func revokedWith(prefix link.Digest) endedFilter {
 	}
 }
 
-// revokeAndWaitAt is like revokeAndWait. It also waits for
-// the already ended references that earlier returns. Waiting for all would let one lost call delay unrelated callers.
+// revokeAndWaitAt is like revokeAndWait. It also waits for the already ended references that earlier returns. Waiting for all
+// would let one lost call delay unrelated callers.
 func (s *Store) revokeAndWaitAt(ctx context.Context, digests []link.Digest, earlier func() []link.Digest) error {
 	ended, err := s.revoke(ctx, link.ErrRevoked, digests...)
 	if err != nil {
@@ -63,7 +63,11 @@ func (s *Store) revokeAndWaitAt(ctx context.Context, digests []link.Digest, earl
 	if err := awaitCanceled(ctx, s.inUse.endedRelays(ended)); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
-	if err := s.database().AwaitInherited(ctx); err != nil {
+	l := s.database()
+	if s.Shared != nil && l.MayFollowCrash(s.Node.Member()) {
+		l.PresumeInherited()
+	}
+	if err := l.AwaitInherited(ctx); err != nil {
 		return errcode.Annotate("saved: Revoke", err)
 	}
 	return nil

@@ -1,53 +1,77 @@
 package narrow
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/base/errcode"
-	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A borrowed is a peer's loan as this vat sees it. Its atomic fields decide whether a method may run, so that none begins after a
-// pause of the process. The rest belongs to the loop, and only serves to cancel calls promptly and to find out when it is unused.
+// A borrowed is a peer's loan as this vat sees it. Its atomic fields, and those of its term, decide whether a method may run, so that
+// none begins after a pause of the process. The rest belongs to the loop, and only serves to cancel calls promptly and to find out when
+// the permit is unused.
 type borrowed struct {
 	peer *peer
 	id   uint64
-	end  atomic.Int64          // a clock.Stamp
+	term *borrowedTerm
 	why  atomic.Pointer[error] // of close; nil before
 
-	timer  *time.Timer                // calls check; nil while it has lapsed
 	calls  map[*session.Response]bool // the open ones that have come with it
 	branch *Guard                     // may be nil
 
-	isHolding bool // Calls wait at the branch for a renewal.
+	isExposed bool // The lender has been told: see loan.expose.
 }
 
-const borrowedBytes = 512 // an estimate of its memory
+// A borrowedTerm is a peer's term as this vat sees it. It lapses when its end has passed, and a renewal revives it, because the lender
+// may only have been slow. Calls that were running are canceled by then, but branches remain.
+type borrowedTerm struct {
+	peer  *peer
+	id    uint64
+	end   atomic.Int64          // by Table.clock
+	watch atomic.Pointer[watch] // nil before the first extension
 
-var errLapsed = rpc.Disconnect("the vat that checks the reference doesn't answer")
+	permits  map[*borrowed]bool
+	holding  map[*borrowed]bool // Calls wait at their branches for a renewal.
+	lentTo   map[*peer]bool     // those that have had a loan which depends on it
+	passedOn time.Duration      // the end when they were last renewed
+}
 
-func (b *borrowed) left() time.Duration { return time.Duration(b.end.Load()) - clock.Stamp() }
+// A watch waits for the lapse of a term outside of the loop, which may be stuck.
+type watch struct {
+	lapsed context.Context
+	timer  atomic.Pointer[time.Timer]
+}
+
+const borrowedBytes = 1024 // an estimate of the memory of a permit and its term
+
+var (
+	errLapsed    = rpc.Disconnect("the vat that checks the reference doesn't answer")
+	errWithdrawn = rpc.Disconnect("the call's permit was withdrawn")
+	errUnused    = rpc.Disconnect("the call's permit was returned")
+)
 
 // Ended implements rpc.PermitSource.
 func (b *borrowed) Ended() error {
 	if why := b.why.Load(); why != nil {
 		return *why
 	}
-	if b.left() <= 0 {
-		return errLapsed
-	}
-	return nil
+	_, err := b.term.timeLeft()
+	return err
+}
+
+// AfterLapse implements engine.Lapsing.
+func (b *borrowed) AfterLapse(f func(error)) (stop func() bool) {
+	return context.AfterFunc(b.term.watch.Load().lapsed, func() { f(errLapsed) })
 }
 
 // Borrow implements session.Lender.
 func (t *Table) Borrow(from *session.Session, p *rpc.Permit, r *session.Response) error {
-	b, err := t.peerOf(from).borrow(p.ID, p.End)
+	b, err := t.peerOf(from).borrow(p)
 	if err == nil {
 		err = b.Ended()
 	}
@@ -55,12 +79,15 @@ func (t *Table) Borrow(from *session.Session, p *rpc.Permit, r *session.Response
 		return err
 	}
 	p.Source, b.calls[r] = b, true
-	r.WhenEnded(func(*rpc.Exception) { delete(b.calls, r) })
+	r.WhenEnded(func(*rpc.Exception) {
+		delete(b.calls, r)
+		b.noteIfUnused()
+	})
 	return nil
 }
 
-func (p *peer) borrow(id uint64, end time.Duration) (*borrowed, error) {
-	b, core := p.borrowed[id], p.table.core
+func (p *peer) borrow(permit *rpc.Permit) (*borrowed, error) {
+	b, core := p.borrowed[permit.ID], p.table.core
 	switch {
 	case b != nil:
 	case p.table.isClosing:
@@ -68,41 +95,93 @@ func (p *peer) borrow(id uint64, end time.Duration) (*borrowed, error) {
 	case !p.session.Share().Take(borrowedBytes):
 		return nil, core.Overloaded("PeerBytes", core.Limits().PeerBytes, "permits of one peer, beside the memory of the others")
 	default:
-		b = &borrowed{peer: p, id: id, calls: map[*session.Response]bool{}}
-		p.borrowed[id] = b
+		x := p.borrowedTerms[permit.Term]
+		if x == nil {
+			x = &borrowedTerm{peer: p, id: permit.Term, permits: map[*borrowed]bool{}, holding: map[*borrowed]bool{}, lentTo: map[*peer]bool{}}
+		}
+		b = &borrowed{peer: p, id: permit.ID, term: x, calls: map[*session.Response]bool{}}
+		p.borrowed[b.id], p.borrowedTerms[x.id], x.permits[b] = b, x, true
 		p.session.CountPermits(1)
 	}
-	b.extend(end)
+	b.term.extend(permit.End)
 	return b, nil
 }
 
-// extend ignores an end that no lender could have computed from this process's clock.
-func (b *borrowed) extend(end time.Duration) {
-	if int64(end) > b.end.Load() && end <= clock.Stamp()+permitTime {
-		b.end.Store(int64(end))
+// timeLeft implements limit. Any goroutine may call it.
+func (x *borrowedTerm) timeLeft() (time.Duration, error) {
+	if left := time.Duration(x.end.Load()) - x.peer.table.clock(); left > 0 {
+		return left, nil
 	}
-	if b.timer == nil {
-		b.timer = b.peer.table.after(b.left(), b.check)
+	return 0, errLapsed
+}
+
+// extend ignores an end that no lender could have computed from this vat's clock.
+func (x *borrowedTerm) extend(end time.Duration) {
+	if int64(end) > x.end.Load() && end <= x.peer.table.clock()+permitTime {
+		x.end.Store(int64(end))
 	}
-	if b.isHolding && b.branch != nil {
-		b.isHolding = false
-		b.branch.membrane.Resume()
+	if w := x.watch.Load(); w == nil || w.lapsed.Err() != nil {
+		x.startWatch()
+	}
+	if holding := x.holding; len(holding) > 0 {
+		x.holding = map[*borrowed]bool{}
+		for b := range holding {
+			if b.branch != nil {
+				b.branch.membrane.Resume()
+			}
+		}
 	}
 }
 
-// check cancels the calls if b has lapsed, because its lender may be about to confirm a revocation. A branch outlasts that: the
-// lender may only have been slow.
-func (b *borrowed) check() {
-	b.timer = nil
-	switch left := b.left(); {
-	case b.why.Load() != nil:
-	case left > 0:
-		b.timer = b.peer.table.after(left, b.check)
-	case b.branch == nil:
-		b.close(errLapsed)
-	default:
-		cancelAll(b.calls, errLapsed)
-		b.branch.membrane.Interrupt(errLapsed)
+func (x *borrowedTerm) startWatch() {
+	lapsed, lapse := context.WithCancel(context.Background())
+	t, w := x.peer.table, &watch{lapsed: lapsed}
+	x.watch.Store(w)
+	var check func()
+	check = func() {
+		left, err := x.timeLeft()
+		switch {
+		case t.closed.Err() != nil:
+		case err == nil:
+			w.timer.Store(time.AfterFunc(left, check))
+		default:
+			lapse()
+			t.local.Loop.Do(turns.Func(x.lapse))
+		}
+	}
+	left, _ := x.timeLeft()
+	w.timer.Store(time.AfterFunc(left, check))
+}
+
+// lapse cancels the calls with permits of x, because the lender may be about to confirm a revocation.
+func (x *borrowedTerm) lapse() {
+	if _, err := x.timeLeft(); err == nil && len(x.permits) > 0 { // A renewal has come first.
+		x.extend(0)
+		return
+	}
+	for b := range x.permits {
+		for r := range b.calls {
+			cancel(r, errLapsed)
+		}
+		if b.branch != nil {
+			b.branch.membrane.Interrupt(errLapsed)
+		}
+	}
+}
+
+// passOn adds the peers to next that would gain from a renewal. Otherwise each vat of a chain would shorten a permit by up to one interval.
+func (x *borrowedTerm) passOn(next map[*peer]bool) {
+	end := time.Duration(x.end.Load())
+	if end-x.passedOn <= renewal/2 {
+		return
+	}
+	x.passedOn = end
+	for to := range x.lentTo {
+		if len(to.loans) > 0 {
+			next[to] = true
+		} else {
+			delete(x.lentTo, to)
+		}
 	}
 }
 
@@ -111,101 +190,61 @@ func (b *borrowed) close(why error) {
 	if !b.why.CompareAndSwap(nil, &why) {
 		return
 	}
-	p := b.peer
-	delete(p.borrowed, b.id)
-	p.session.CountPermits(-1)
-	p.session.Share().Add(-borrowedBytes)
-	if b.timer != nil {
-		b.timer.Stop()
+	for r := range b.calls {
+		cancel(r, why)
 	}
-	cancelAll(b.calls, why)
 	if b.branch != nil {
 		b.branch.revoke(why)
 	}
-	p.table.Withdraw(b, why)
+	b.peer.table.Withdraw(b, why)
+	b.noteIfUnused()
 }
 
-var errUnused = rpc.Disconnect("the call's permit was returned")
-
-func (p *peer) answerRenew(c *session.Call, params vatnet.Narrowing_renew_Params) error {
-	list, err := params.Permits()
-	if err != nil {
-		return err
-	}
-	n, next := min(list.Len()/2, maxRenewed), map[*peer]bool{}
-	defer func() { // Otherwise each vat of a chain would shorten the permit by up to one interval.
-		for to := range next {
-			to.renew()
-		}
-	}()
-	return returnResults(c, nil, func(s capnp.Struct) error {
-		results := vatnet.Narrowing_renew_Results(s)
-		results.SetClock(uint64(clock.Stamp()))
-		isUnused, err := results.NewIsUnused(int32(n))
-		for i := 0; i < n && err == nil; i++ {
-			isUnused.Set(i, !p.renewBorrowed(list.At(2*i), time.Duration(list.At(2*i+1)), next))
-		}
-		return err
-	})
+func (b *borrowed) isUnused() bool {
+	return (b.why.Load() != nil || len(b.calls) == 0 && b.branch == nil) && !b.peer.table.HasLent(b)
 }
 
-// renewBorrowed extends or closes a permit, and reports whether it is in use. It adds the peers that would gain from a renewal to next.
-func (p *peer) renewBorrowed(id uint64, end time.Duration, next map[*peer]bool) (isUsed bool) {
-	b := p.borrowed[id]
-	if b == nil {
-		return false
+// noteIfUnused lets the next renewal return b, unless it is used again by then.
+func (b *borrowed) noteIfUnused() {
+	if p := b.peer; b.isUnused() && p.borrowed[b.id] == b {
+		p.unused[b.id] = true
 	}
-	lent := p.table.lent[b]
-	if len(b.calls) == 0 && b.branch == nil && lent == nil {
-		b.close(errUnused)
-		return false
+}
+
+// forget removes b, which is closed, from its peer.
+func (b *borrowed) forget() {
+	p, x := b.peer, b.term
+	if p.borrowed[b.id] != b {
+		return
 	}
-	if b.extend(end); lent != nil {
-		for l := range lent.loans {
-			if l.longest().Sub(l.until) > renewal/2 {
-				next[l.peer] = true
-			}
-		}
+	delete(p.borrowed, b.id)
+	delete(p.unused, b.id)
+	delete(x.holding, b)
+	if delete(x.permits, b); len(x.permits) == 0 {
+		delete(p.borrowedTerms, x.id)
+		x.watch.Load().timer.Load().Stop()
 	}
-	return true
+	p.session.CountPermits(-1)
+	p.session.Share().Add(-borrowedBytes)
 }
 
 func (p *peer) answerWithdraw(c *session.Call, params vatnet.Narrowing_withdraw_Params) error {
+	t, b := p.table, p.borrowed[params.Permit()]
+	if b == nil {
+		t.core.Later(func() { conclude(c, nil) })
+		return nil
+	}
 	reason, _ := params.Reason()
 	why := &rpc.Exception{Type: rpc.ExceptionType(min(params.Type(), uint16(rpc.Disconnected))), Reason: reason}
 	if code, _ := params.Code(); code != "" {
 		why.Details = []rpc.Detail{{ID: errcode.CodeID, Data: code}}
 	}
-	t, b := p.table, p.borrowed[params.Permit()]
-	if b != nil {
-		b.close(why)
-	}
-	t.core.Later(func() { t.whenReturned(b, func() { conclude(c, nil) }) })
-	return nil
-}
-
-// ReturnPermits ends the permits of a closing vat, and tells their lenders. Otherwise revocations would wait until they have run out.
-func (t *Table) ReturnPermits() {
-	t.local.Loop.Run(func() {
-		t.isClosing = true
-		for _, p := range t.peers {
-			if len(p.borrowed) > 0 {
-				release(callVat(p.session, closingMethod, p.closeBorrowed, nil, func(capnp.Struct, error) {}))
-			}
-		}
+	b.close(why)
+	t.core.Later(func() {
+		t.whenReturned(b, func() {
+			b.forget()
+			conclude(c, nil)
+		})
 	})
-}
-
-func (p *peer) closeBorrowed(s capnp.Struct) error {
-	var kept []uint64
-	for id, b := range p.borrowed {
-		if b.close(session.ErrShutdown); p.table.HasLent(b) {
-			kept = append(kept, id)
-		}
-	}
-	list, err := vatnet.Narrowing_closing_Params(s).NewKept(int32(len(kept)))
-	for i := 0; i < len(kept) && err == nil; i++ {
-		list.Set(i, kept[i])
-	}
-	return err
+	return nil
 }

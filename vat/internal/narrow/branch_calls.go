@@ -28,13 +28,14 @@ const (
 	finishMethod
 	revokeParentMethod
 	closingMethod
+	exposeMethod
 )
 
 func init() {
 	for _, m := range []uint16{gateMethod, adoptMethod} { // A stop serves the calls that are pipelined on these.
 		stop.Declare(stop.Incidental, vatnet.Narrowing_TypeID, m)
 	}
-	for _, m := range []uint16{withdrawMethod, renewMethod, finishMethod, revokeParentMethod, closingMethod} {
+	for _, m := range []uint16{withdrawMethod, renewMethod, finishMethod, revokeParentMethod, closingMethod, exposeMethod} {
 		stop.Declare(stop.Background, vatnet.Narrowing_TypeID, m)
 	}
 }
@@ -59,13 +60,15 @@ func (p *peer) dispatch(c *session.Call, params capnp.Struct) error {
 		return p.answerRevokeParent(c, vatnet.Narrowing_revokeParent_Params(params))
 	case closingMethod:
 		return p.answerClosing(c, vatnet.Narrowing_closing_Params(params))
+	case exposeMethod:
+		return p.answerExpose(c, vatnet.Narrowing_expose_Params(params))
 	}
 	return capnp.Unimplemented("unimplemented")
 }
 
 // newContent returns the parameters or results of any of these methods. Their first pointer is capability 0 if hasCap is set. write may be nil.
 func newContent(hasCap bool, write func(capnp.Struct) error) (*wire.Content, error) {
-	content, s, err := wire.NewContent(capnp.ObjectSize{DataSize: 16, PointerCount: 2})
+	content, s, err := wire.NewContent(capnp.ObjectSize{DataSize: 32, PointerCount: 3})
 	if err != nil {
 		return nil, err
 	}

@@ -21,46 +21,29 @@ import (
 const (
 	permitTime = capability.PermitWait - margin
 	margin     = 500 * time.Millisecond // for the cancellation of running methods
-	renewal    = 1500 * time.Millisecond
-	maxRenewed = 1024 // loans in one call of renew
-
-	drift    = 1000             // Two clocks differ by at most one part in so many.
-	clockAge = 10 * time.Minute // A session that is in use asks for the peer's clock this often.
 )
 
-// A peer has the permits between this vat and another one, in both directions.
-type peer struct {
-	table   *Table
-	session *session.Session
-
-	loans     map[uint64]*loan // by ID
-	bySources map[string]*loan // by the serials of their sources, until they are settled
-	timer     *time.Timer      // calls tick; nil without loans
-	renewals  int              // open calls of renew
-	isDue     bool             // The next one follows at once.
-	kept      map[uint64]bool  // see answerClosing; nil before
-
-	borrowed map[uint64]*borrowed // by the peer's ID
-
-	asked, finishing finishing // see stop.go
-	isRefusing       bool
-}
-
 // A loan is the permit of all calls that have gone to one peer with the same sources. It holds those that are membranes.
+//
+// A loan is settled once no call can run with it, which is what a revocation waits for. It has ended once the peer knows that, too,
+// or is gone. A peer that takes no permits has a loan for each call: see [Table.Expose].
 type loan struct {
-	peer    *peer
-	id      uint64
-	key     string             // in peer.bySources
+	table   *Table
 	sources []rpc.PermitSource // nil once it is settled
-	until   time.Time          // The peer's permit ends before this.
-	uses    uint64             // calls and gates so far
 
-	isBranch bool
-	calls    map[*session.Response]bool // the open ones, only if the peer takes no permits
+	peer  *peer // nil if the loan is for a call
+	id    uint64
+	key   string      // in peer.bySources
+	term  *term       // decides how long the loan lasts
+	timer *time.Timer // see awaitEnd; may be nil
 
-	why      error       // of the withdrawal; nil before
-	isAsking bool        // A call of withdraw is open.
-	timer    *time.Timer // see awaitEnd; may be nil
+	call *session.Response // see Table.Expose; nil once the call has ended in this vat
+
+	why       error // of the withdrawal; nil before
+	isBranch  bool
+	isExposed bool // A call with it has reached a vat that takes no permits.
+	isAsking  bool // A call of withdraw is open.
+	isUntold  bool // It is withdrawn, and the peer may not know that yet.
 }
 
 // A lending has the unsettled loans of one source.
@@ -70,189 +53,79 @@ type lending struct {
 	waiters []func()
 }
 
-func (t *Table) peerOf(s *session.Session) *peer {
-	p := t.peers[s]
-	if p == nil {
-		p = &peer{table: t, session: s, loans: map[uint64]*loan{}, bySources: map[string]*loan{}, borrowed: map[uint64]*borrowed{}}
-		t.peers[s] = p
-	}
-	return p
-}
-
 // Lend implements session.Lender.
 func (t *Table) Lend(to *session.Session, c *session.Call) (*rpc.Permit, error) {
-	if err := c.Caller.Permits().Ended(); err != nil || !to.IsOpen() {
+	if err := c.Caller.Permits().Ended(); err != nil || !to.TakesPermits() || !to.IsOpen() {
 		return nil, err
 	}
-	sources := make([]rpc.PermitSource, 0, 4)
-	for p := c.Caller.Permits(); p != nil; p = p.Next {
-		m, _ := p.Source.(*session.Membrane)
-		b, _ := p.Source.(*borrowed)
-		if m != nil && m.IsIn(t.core) || b != nil && b.peer.table == t { // The others belong to another vat of the process.
-			sources = append(sources, p.Source)
-		}
-	}
+	sources := t.appendSources(make([]rpc.PermitSource, 0, 4), c)
 	if len(sources) == 0 {
 		return nil, nil
 	}
-	l := t.peerOf(to).loanOf(sources)
-	if !to.TakesPermits() {
-		l.watch(c.Results)
-		return nil, nil
-	}
-	l.uses++
-	return &rpc.Permit{ID: l.id, End: l.extend()}, nil
+	return t.peerOf(to).loanOf(sources).use()
 }
 
-func (p *peer) loanOf(sources []rpc.PermitSource) *loan {
-	t, key := p.table, make([]byte, 0, 32)
-	for _, s := range sources {
-		if t.lent[s] == nil {
-			t.lastID++
-			t.lent[s] = &lending{serial: t.lastID, loans: map[*loan]bool{}}
+// appendSources appends the sources of the permits of c, except for those of other vats in the process.
+func (t *Table) appendSources(sources []rpc.PermitSource, c *session.Call) []rpc.PermitSource {
+	for p := c.Caller.Permits(); p != nil; p = p.Next {
+		m, _ := p.Source.(*session.Membrane)
+		b, _ := p.Source.(*borrowed)
+		if m != nil && m.IsIn(t.core) || b != nil && b.peer.table == t {
+			sources = append(sources, p.Source)
 		}
-		key = binary.LittleEndian.AppendUint64(key, t.lent[s].serial)
 	}
-	if l := p.bySources[string(key)]; l != nil {
-		return l
+	return sources
+}
+
+func (t *Table) lendingOf(source rpc.PermitSource) *lending {
+	if t.lent[source] == nil {
+		t.lent[source] = &lending{serial: t.nextID(), loans: map[*loan]bool{}}
 	}
+	return t.lent[source]
+}
+
+func (t *Table) nextID() uint64 {
 	t.lastID++
-	l := &loan{peer: p, id: t.lastID, key: string(key), sources: slices.Clone(sources)}
+	return t.lastID
+}
+
+func (t *Table) newLoan(sources []rpc.PermitSource) *loan {
+	l := &loan{table: t, sources: slices.Clone(sources)}
 	for _, s := range sources {
-		t.lent[s].loans[l] = true
+		t.lendingOf(s).loans[l] = true
 		if m, ok := s.(*session.Membrane); ok {
 			m.Hold()
 		}
 	}
+	return l
+}
+
+// loanOf returns the peer's loan of these sources, which it creates if need be.
+func (p *peer) loanOf(sources []rpc.PermitSource) *loan {
+	t, key := p.table, make([]byte, 0, 32)
+	for _, s := range sources {
+		key = binary.LittleEndian.AppendUint64(key, t.lendingOf(s).serial)
+	}
+	if l := p.bySources[string(key)]; l != nil {
+		return l
+	}
+	l := t.newLoan(sources)
+	l.peer, l.id, l.key, l.term = p, t.nextID(), string(key), p.joinTerm(sources)
 	p.loans[l.id], p.bySources[l.key] = l, l
 	p.session.CountPermits(1)
 	p.awaitTick()
 	return l
 }
 
-// longest returns the latest end that the sources of l allow now.
-func (l *loan) longest() time.Time {
-	now, left := time.Now(), permitTime
-	for _, s := range l.sources {
-		if b, ok := s.(*borrowed); ok {
-			left = min(left, b.left())
-		} else if m := s.(*session.Membrane); m.MayLend != nil && !m.MayLend() {
-			return l.until
+// use returns the permit for one more call or gate. It fails if the permit has no time left.
+func (l *loan) use() (*rpc.Permit, error) {
+	l.peer.used[l] = true
+	if l.term.untold == 0 {
+		if err := l.term.extend(); err != nil {
+			return nil, err
 		}
 	}
-	return now.Add(left)
-}
-
-// extend extends l as far as possible, and returns its end by the peer's clock.
-func (l *loan) extend() time.Duration {
-	if until := l.longest(); until.After(l.until) {
-		l.until = until
-	}
-	return stampAt(l.peer.session.Clock, l.until)
-}
-
-// stampAt returns a stamp that the peer's clock has reached by the time t, or 0. A message's delay only makes it smaller.
-func stampAt(c session.PeerClock, t time.Time) time.Duration {
-	if t.Before(c.At) {
-		return 0
-	}
-	d := t.Sub(c.At)
-	return c.Stamp + d - d/drift
-}
-
-// watch is for a peer that takes no permits. Its loan only gives the cancellation of a call time to arrive.
-func (l *loan) watch(r *session.Response) {
-	if l.calls == nil {
-		l.calls = map[*session.Response]bool{}
-	}
-	l.calls[r] = true
-	r.WhenEnded(func(failure *rpc.Exception) {
-		if delete(l.calls, r); failure != nil {
-			l.until = time.Now().Add(permitTime)
-		}
-	})
-}
-
-func (p *peer) awaitTick() {
-	if p.timer == nil && len(p.loans) > 0 && p.session.IsOpen() {
-		p.timer = p.table.after(renewal, p.tick)
-	}
-}
-
-func (p *peer) tick() {
-	p.timer = nil
-	for _, l := range p.loans {
-		if l.why != nil {
-			l.ask()
-		} else if !p.session.TakesPermits() && len(l.calls) == 0 && time.Now().After(l.until) {
-			l.end()
-		}
-	}
-	p.renew()
-	p.awaitTick()
-}
-
-// renew extends all loans. While the peer doesn't answer, they run out.
-func (p *peer) renew() {
-	if p.isDue = p.renewals > 0; p.isDue || !p.session.TakesPermits() || !p.session.IsOpen() {
-		return
-	}
-	var all []*loan
-	for _, l := range p.loans {
-		if l.why == nil {
-			all = append(all, l)
-		}
-	}
-	for some := range slices.Chunk(all, maxRenewed) {
-		p.sendRenew(some)
-	}
-}
-
-func (p *peer) sendRenew(all []*loan) {
-	p.renewals++
-	uses := make([]uint64, len(all))
-	write := func(s capnp.Struct) error {
-		list, err := vatnet.Narrowing_renew_Params(s).NewPermits(int32(2 * len(all)))
-		for i := 0; i < len(all) && err == nil; i++ {
-			list.Set(2*i, all[i].id)
-			list.Set(2*i+1, uint64(all[i].extend()))
-			uses[i] = all[i].uses
-		}
-		return err
-	}
-	release(callVat(p.session, renewMethod, write, nil, func(s capnp.Struct, err error) {
-		if p.renewals--; err != nil {
-			return
-		}
-		results, now := vatnet.Narrowing_renew_Results(s), time.Now()
-		if stamp := time.Duration(results.Clock()); stamp > stampAt(p.session.Clock, now) {
-			p.session.Clock = session.PeerClock{Stamp: stamp, At: now}
-		}
-		isUnused, _ := results.IsUnused()
-		for i := range min(len(all), isUnused.Len()) {
-			if isUnused.At(i) && all[i].uses == uses[i] {
-				all[i].end()
-			}
-		}
-		if p.isDue {
-			p.renew()
-		}
-	}))
-}
-
-// Opened implements session.Lender. It keeps the error from drift small, also in sessions that have had no permit for days.
-func (t *Table) Opened() {
-	if t.clocks != nil {
-		return
-	}
-	t.clocks = t.after(clockAge, func() {
-		t.clocks = nil
-		for _, s := range t.core.SessionsWhere((*session.Session).TakesPermits) {
-			if t.Opened(); !s.IsUnused() {
-				t.peerOf(s).sendRenew(nil)
-			}
-		}
-	})
+	return &rpc.Permit{ID: l.id, Term: l.term.id, End: stampAt(l.peer.session.Clock, l.term.until)}, nil
 }
 
 // HasLent implements session.Lender.
@@ -264,36 +137,30 @@ func (t *Table) Withdraw(source rpc.PermitSource, why error) {
 		return
 	}
 	for l := range t.lent[source].loans {
-		if l.why == nil {
-			l.why = why
-			cancelAll(l.calls, why)
+		if l.call != nil {
+			cancel(l.call, why)
+		} else if p := l.peer; p != nil && l.why == nil && p.session.IsOpen() {
+			l.why, l.isUntold, p.withdrawn[l], p.untold[l] = why, true, true, true
+			l.term.untold++
 			l.awaitEnd()
-			t.core.Later(l.ask) // behind the cancellations of the calls
+			l.ask()
 		}
 	}
 }
 
-func cancelAll(calls map[*session.Response]bool, why error) {
-	for r := range calls {
-		r.Cancel(fault.ExceptionOf(why).AfterRun())
-	}
-}
+func cancel(r *session.Response, why error) { r.Cancel(fault.ExceptionOf(why).AfterRun()) }
 
-// ask asks the peer to return l. The permit runs out before a vat of 40003adb could confirm that for its tail calls, so it isn't asked.
+// ask asks the peer to return l. After an error, the next tick asks again.
 func (l *loan) ask() {
-	switch s := l.peer.session; {
-	case l.isAsking || l.hasEnded() || !s.IsOpen():
-	case s.TakesPermits():
-		l.isAsking = true
-		release(callVat(s, withdrawMethod, l.writeWithdrawal, nil, func(_ capnp.Struct, err error) {
-			if l.isAsking = false; err == nil {
-				l.end()
-			}
-		}))
-	case s.IsForeign():
-		l.isAsking = true
-		s.RoundTrip(l.end)
+	if l.isAsking || l.hasEnded() {
+		return
 	}
+	l.isAsking = true
+	release(callVat(l.peer.session, withdrawMethod, l.writeWithdrawal, nil, func(_ capnp.Struct, err error) {
+		if l.isAsking = false; err == nil {
+			l.end()
+		}
+	}))
 }
 
 func (l *loan) writeWithdrawal(s capnp.Struct) error {
@@ -307,30 +174,46 @@ func (l *loan) writeWithdrawal(s capnp.Struct) error {
 	return err
 }
 
-// awaitEnd settles l when it has run out. It isn't extended any more. A peer that is still there has yet to learn why.
+// markTold records that the peer no longer extends l with its term.
+func (l *loan) markTold() {
+	if l.isUntold {
+		l.isUntold = false
+		l.term.untold--
+		delete(l.peer.untold, l)
+	}
+}
+
+// awaitEnd settles l when it has run out. The caller makes sure that the peer doesn't extend it any more.
 func (l *loan) awaitEnd() {
+	if l.timer != nil {
+		return
+	}
 	expire := func() {
-		if s := l.peer.session; s.IsOpen() && s.TakesPermits() {
+		if l.peer.session.IsOpen() { // The peer has yet to learn why.
 			l.settle()
 		} else {
 			l.end()
 		}
 	}
-	if left := time.Until(l.until.Add(margin)); left <= 0 {
-		expire()
-	} else if l.timer == nil {
-		l.timer = l.peer.table.after(left, expire)
-	}
+	l.timer = l.table.after(time.Until(l.term.until.Add(margin)), func() {
+		if l.isExposed && !l.hasEnded() {
+			l.timer = l.table.after(lostCallTime, expire)
+		} else {
+			expire()
+		}
+	})
 }
 
 // settle records that no call can run with l any more.
 func (l *loan) settle() {
-	t, sources := l.peer.table, l.sources
+	t, sources := l.table, l.sources
 	if sources == nil {
 		return
 	}
 	l.sources = nil
-	delete(l.peer.bySources, l.key)
+	if l.peer != nil {
+		delete(l.peer.bySources, l.key)
+	}
 	for _, s := range sources {
 		x := t.lent[s]
 		if delete(x.loans, l); len(x.loans) == 0 {
@@ -339,8 +222,11 @@ func (l *loan) settle() {
 				f()
 			}
 		}
-		if m, ok := s.(*session.Membrane); ok {
-			m.Release()
+		switch s := s.(type) {
+		case *session.Membrane:
+			s.Release()
+		case *borrowed:
+			s.noteIfUnused()
 		}
 	}
 }
@@ -351,8 +237,13 @@ func (l *loan) end() {
 	if l.hasEnded() {
 		return
 	}
-	delete(l.peer.loans, l.id)
-	l.peer.session.CountPermits(-1)
+	p := l.peer
+	l.markTold()
+	delete(p.loans, l.id)
+	delete(p.used, l)
+	delete(p.withdrawn, l)
+	p.leaveTerm(l.term)
+	p.session.CountPermits(-1)
 	if l.timer != nil {
 		l.timer.Stop()
 	}
@@ -365,35 +256,5 @@ func (t *Table) whenReturned(source rpc.PermitSource, f func()) {
 		x.waiters = append(x.waiters, f)
 	} else {
 		f()
-	}
-}
-
-// answerClosing notes that a peer has ended all its permits, except for those that it has lent on.
-func (p *peer) answerClosing(c *session.Call, params vatnet.Narrowing_closing_Params) error {
-	kept, err := params.Kept()
-	if err != nil {
-		return err
-	}
-	p.kept = map[uint64]bool{}
-	for i := range kept.Len() {
-		if p.loans[kept.At(i)] != nil {
-			p.kept[kept.At(i)] = true
-		}
-	}
-	return returnResults(c, nil, nil)
-}
-
-// lose is called when the session has ended. The peer may not know that.
-func (p *peer) lose() {
-	delete(p.table.peers, p.session)
-	for _, b := range p.borrowed {
-		b.close(p.session.Err())
-	}
-	for _, l := range p.loans {
-		if p.kept != nil && !p.kept[l.id] {
-			l.end()
-		} else {
-			l.awaitEnd()
-		}
 	}
 }

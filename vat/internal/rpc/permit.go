@@ -1,6 +1,9 @@
 package rpc
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // A Permit is an element of a list of the things that a call needs in order to run. The list is never changed. Package narrow
 // explains permits.
@@ -8,9 +11,9 @@ type Permit struct {
 	Source PermitSource // not sent; nil until the session has received the call
 	Next   *Permit      // not sent
 
-	// A call is sent with one permit, which stands for the whole list. End is a clock.Stamp of the receiver.
-	ID  uint64
-	End time.Duration
+	// A call is sent with one permit, which stands for the whole list. End is the end of its term, by the receiver's clock.
+	ID, Term uint64
+	End      time.Duration
 }
 
 // A PermitSource is a membrane of this vat, or a permit that a peer has lent.
@@ -58,4 +61,28 @@ func (c *CallContext) WithPermits(p *Permit) *CallContext {
 	}
 	next.Permit = p
 	return &next
+}
+
+// orphanedID marks the detail of an exception whose call was lost with a session that the peer may still regard as open. Vats of 40003adb
+// send it, and their revocations wait for such calls. They also put data into it, which may be left out.
+const orphanedID = 0xc47a1e90d3b5862f
+
+func (d Detail) isOrphaned() bool { return d.ID == orphanedID }
+
+// IsOrphaned reports whether e, which may be nil, says that its call can still begin at a vat that is cut off.
+func (e *Exception) IsOrphaned() bool {
+	return e != nil && slices.ContainsFunc(e.Details, Detail.isOrphaned) && !e.IsNotRun()
+}
+
+// Orphaned returns e, or a copy of it, with or without the detail for IsOrphaned.
+func (e *Exception) Orphaned(is bool) *Exception {
+	if slices.ContainsFunc(e.Details, Detail.isOrphaned) == is {
+		return e
+	}
+	changed := *e
+	changed.Details = slices.DeleteFunc(slices.Clone(e.Details), Detail.isOrphaned)
+	if is {
+		changed.Details = append(changed.Details, Detail{ID: orphanedID})
+	}
+	return &changed
 }

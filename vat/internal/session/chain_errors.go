@@ -33,6 +33,7 @@ func (s *Session) exceptionFor(e *rpc.Exception) *rpc.Exception {
 
 // exceptionIn returns the exception of the Return msg.
 func (s *Session) exceptionIn(msg *rpc.Message) *rpc.Exception {
+	msg.Exception = msg.Exception.Orphaned(msg.Exception.IsOrphaned() && s.reportsOrphans())
 	mark, isDirect := slices.Index(msg.Exception.Details, rpc.Inherited), rpc.IsThirdPartyAnswer(msg.ID)
 	if mark < 0 && !isDirect {
 		return msg.Exception

@@ -25,6 +25,7 @@ type derivation struct {
 	returner *Session          // see Membrane.Adopt; usually nil
 	began    time.Duration     // see Membrane.now
 
+	isCallback  bool // The target is a holder's, so the gate stays here. Waiting for the target keeps its identity.
 	awaitsRoute bool // awaited counts in derivations.unrouted
 }
 
@@ -32,6 +33,8 @@ type derivation struct {
 type derivations struct {
 	unrouted map[*graph.Reference]int // busy references, with the number of derivations that wait for their route
 	passing  []*derivation            // have an interim gate, and have got a call
+
+	callbackGates int // of all membranes; see Session.branchCallbacks
 }
 
 // mayBranch reports whether the gate for dest may belong in another vat. from is as for wrap.
@@ -73,13 +76,13 @@ func (m *Membrane) mayLeave(dest graph.Destination) bool {
 	return false
 }
 
-// hasDerived reports whether the route from dest leads through a derivation of m.
-func (m *Membrane) hasDerived(dest graph.Destination) bool {
+// hasDerived reports whether the route from dest leads through a derivation of m, whose gate checks all that a new one would.
+func (m *Membrane) hasDerived(dest graph.Destination, isCallback bool) bool {
 	for {
 		switch x := dest.(type) {
 		case *graph.Reference:
 			if d, ok := x.Owner().(*derivation); ok {
-				return d.membrane == m
+				return d.membrane == m && (isCallback || !d.isCallback)
 			}
 			dest = x.Via()
 		case graph.Passage:
@@ -91,11 +94,11 @@ func (m *Membrane) hasDerived(dest graph.Destination) bool {
 }
 
 // derive returns a promise of the gate for dest. It borrows dest. The caller must release the result.
-func (m *Membrane) derive(dest graph.Destination, from, returner *Session) graph.Destination {
+func (m *Membrane) derive(dest graph.Destination, isCallback bool, from, returner *Session) graph.Destination {
 	if from != nil && !from.share.Take(gateBytes) {
 		return &graph.Broken{Err: from.overShare("narrowed references")}
 	}
-	d := &derivation{membrane: m, target: dest.Hold(), from: from, returner: returner, began: m.now()}
+	d := &derivation{membrane: m, target: dest.Hold(), from: from, returner: returner, isCallback: isCallback, began: m.now()}
 	d.ref = m.vat.graph.NewReference(d)
 	if m.deriving == nil {
 		m.deriving = map[*derivation]struct{}{}
@@ -165,12 +168,12 @@ func (d *derivation) place() graph.Destination {
 	if m.Parent != nil {
 		isElsewhere = m.mayLeave(d.target)
 	}
-	if isElsewhere && m.err == nil {
-		if gate := m.Branches.Gate(host, d.target); gate != nil {
+	if isElsewhere && !d.isCallback && m.err == nil {
+		if gate := m.Branches.Gate(host, d.target, false); gate != nil {
 			return gate
 		}
 	}
-	return m.gateHere(d.target, false, d.from)
+	return m.gateHere(d.target, d.isCallback, d.from)
 }
 
 // watch waits until ref is resolved or, with awaitsRoute, leads to a peer.
@@ -202,7 +205,7 @@ func (d *derivation) unwatch() {
 // beginPassing lets calls cross an interim gate, from the end of the turn on.
 func (d *derivation) beginPassing() {
 	if d.interim == nil {
-		d.interim = d.membrane.gateHere(d.target, false, d.from)
+		d.interim = d.membrane.gateHere(d.target, d.isCallback, d.from)
 		d.passLater()
 		d.ref.Notify() // for the derivations of other membranes
 	}

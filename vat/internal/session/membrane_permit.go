@@ -15,6 +15,8 @@ type Lender interface {
 	Opened()
 	// Lend returns what the peer gets in place of the permits of call, or nil.
 	Lend(to *Session, call *Call) (*rpc.Permit, error)
+	// Expose is called for a call with permits that has gone to a peer which takes none. Revocations wait for confirm, which may be nil.
+	Expose(call *Call) (confirm func())
 	// Borrow sets the source of a permit that has come with the call of r.
 	Borrow(from *Session, p *rpc.Permit, r *Response) error
 	// HasLent reports whether another vat may still have source.
@@ -92,6 +94,10 @@ func (f endFunc) callEnded(failure *rpc.Exception) { f(failure) }
 
 // Delegate records that the method of r waits for a tail call, which is open, and returns its results.
 func (r *Response) Delegate(call *Response) {
+	var permits *rpc.Permit
+	if r.call != nil {
+		permits = r.call.Caller.Permits()
+	}
 	all := r.vat.delegates
 	all[r] = call
 	call.WhenEnded(func(*rpc.Exception) {
@@ -99,25 +105,14 @@ func (r *Response) Delegate(call *Response) {
 			delete(all, r)
 		}
 	})
+	if r.state == responseOpen && permits != nil { // The method may have detached the call from its context.
+		r.WhenEnded(func(*rpc.Exception) {
+			if err := permits.Ended(); err != nil && all[r] == call {
+				call.Cancel(exception(err).AfterRun())
+			}
+		})
+	}
 }
 
 // Delegated returns the results that Delegate has recorded for r, or nil.
 func (r *Response) Delegated() *Response { return r.vat.delegates[r] }
-
-// IsForeign reports whether the peer is another implementation, or a two-party peer.
-func (s *Session) IsForeign() bool { return !s.has(Vatwork) }
-
-// RoundTrip calls done once the peer has read the earlier messages, unless the session ends first. It works with any implementation.
-func (s *Session) RoundTrip(done func()) {
-	if !s.IsOpen() || s.roomForQuestions(1) != nil {
-		return
-	}
-	r := s.vat.NewResponse(nil)
-	r.whenReturned(func() {
-		if s.IsOpen() {
-			done()
-		}
-		r.Release()
-	})
-	s.askBootstrap(r, nil)
-}

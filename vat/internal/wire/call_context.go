@@ -73,7 +73,7 @@ func (x *coder) caller(m *rpc.Message) {
 func callerWords(c *rpc.CallContext) int {
 	switch {
 	case c.Permit != nil:
-		return 7
+		return 8
 	case c.Behind != 0:
 		return 5
 	case c.Account != 0 || c.IsUncredited:
@@ -120,14 +120,15 @@ func (x *coder) token(o object, token **rpc.Token) {
 
 // permit reads or writes the permit in a CallContext.
 func (x *coder) permit(o object, permit **rpc.Permit) {
-	var id, end uint64
+	var id, end, term uint64
 	if p := *permit; p != nil {
-		id, end = p.ID, uint64(p.End)
+		id, end, term = p.ID, uint64(p.End), p.Term
 	}
 	x.uint64(o, 40, &id)
 	x.uint64(o, 48, &end)
+	x.uint64(o, 56, &term)
 	if !x.writes && id != 0 {
-		*permit = &rpc.Permit{ID: id, End: time.Duration(end)}
+		*permit = &rpc.Permit{ID: id, Term: term, End: time.Duration(end)}
 	}
 }
 

@@ -12,7 +12,8 @@ type Machine struct {
 	sockets    Sockets  // nil means real ones
 	timeline   Timeline // nil outside a simulation
 	hasCrashed atomic.Bool
-	skew       atomic.Int64 // see SkewClock
+	skew       atomic.Int64          // see SkewClock
+	drift      atomic.Pointer[drift] // see DriftClock
 
 	isFailureNoticed atomic.Bool
 
