@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/base/vatnet"
@@ -25,21 +26,32 @@ func (p *peer) updateIdle() {
 		p.unread = unread{isComplete: true}
 	}
 	if p.idle == nil {
-		var timer *time.Timer
-		timer = time.AfterFunc(p.all.limits.Idle, func() {
-			p.do(func() {
-				if p.idle == timer { // Otherwise the timer was stopped too late.
-					p.endIdle()
-				}
-			})
+		idle := new(idleTimer)
+		idle.peer.Store(p)
+		idle.timer, p.idle = time.AfterFunc(p.all.limits.Idle, idle.expire), idle
+	}
+}
+
+// An idleTimer forgets its peer when it is stopped. Go can keep a stopped timer until it is due, and the peer has a connection's buffers.
+type idleTimer struct {
+	timer *time.Timer
+	peer  atomic.Pointer[peer]
+}
+
+func (t *idleTimer) expire() {
+	if p := t.peer.Load(); p != nil {
+		p.do(func() {
+			if p.idle == t { // Otherwise the timer was stopped too late.
+				p.endIdle()
+			}
 		})
-		p.idle = timer
 	}
 }
 
 func (p *peer) stopIdle() {
 	if p.idle != nil {
-		p.idle.Stop()
+		p.idle.timer.Stop()
+		p.idle.peer.Store(nil)
 		p.idle = nil
 	}
 }
