@@ -41,6 +41,7 @@ const (
 	knownStores   = "9fb844f4"
 	lastWithWakes = "506e0d5b"
 	sharedMarks   = "851df1b2"
+	structIDs     = "3cd01763"
 )
 
 // A version is a commit of testdata/versions.

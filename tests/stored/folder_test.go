@@ -37,6 +37,7 @@ func TestNodeFiles(t *testing.T) {
 				p.Errorf("the expulsions are %v", expelled)
 			}
 			checkOwners(p)
+			checkContest(p)
 			p.check(errors.Join(p.serve(saved.ServeOptions{}), p.openStore()))
 			checkNodesOfLinks(p)
 			checkKnownStores(p)
@@ -55,6 +56,21 @@ func checkOwners(p *program) {
 		if p.since(since) {
 			fixture.WantError(p.T, p.serveOnly(kind), p.get("peer id"))
 		}
+	}
+}
+
+// checkContest serves a kind of which the writer's stray node has objects, too. That still takes an operator's choice.
+func checkContest(p *program) {
+	if p.since(structIDs) {
+		service, err := saved.Serve(p.ctx, p.node, saved.ServeOptions{}, p.implement("contested"))
+		p.check(err)
+		_, err = p.at("contested", "a").Read(p.ctx)
+		fixture.WantError(p.T, err, "has two stores")
+		_, _, err = ownertable.Of(p.node.Vat()).Forget(p.ctx, "contested")
+		p.check(err)
+		time.Sleep(2 * time.Second)
+		p.wantLines(p.at("contested", "a"), "at the node")
+		p.check(service.Close())
 	}
 }
 

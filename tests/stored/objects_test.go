@@ -74,6 +74,18 @@ func checkCollection(p *program) {
 	})
 }
 
+// checkStructIDs reads an event as another struct, which only data without IDs allows.
+func checkStructIDs(p *program) {
+	for event, err := range saved.FollowKey(p.ctx, p.node, "feed", "b", "") {
+		p.check(err)
+		err = event.Read(new(noteapi.State))
+		if errors.Is(err, saved.WrongStruct) != p.since(structIDs) {
+			p.Errorf("reading a line as a state: %v", err)
+		}
+		break
+	}
+}
+
 // checkIndex also covers the versions without indexes, over whose objects the node builds one.
 func checkIndex(p *program) {
 	find := func(q saved.Query) (rows []string) {

@@ -32,6 +32,7 @@ var items = []struct {
 	{outsiders, checkOutcomes, nil},
 	{grants, checkGrants, checkEndOfGrants},
 	{grants, nil, checkExpiredKey},
+	{feeds, checkStructIDs, nil},
 	{objects, nil, checkOnRemove},
 }
 

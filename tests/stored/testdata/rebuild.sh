@@ -54,7 +54,7 @@ write postgres
 pg_dump --no-owner --no-privileges | grep -v '^\\\(un\)\?restrict ' >"$work/postgres/dump.sql"
 
 cd "$work"
-rm -rf file/peer
+rm -rf file/{peer,stray}
 find postgres/node -mindepth 1 ! -name '*.shared' -delete
 find file postgres -type s -delete
 if grep -rlF "$work" file postgres; then

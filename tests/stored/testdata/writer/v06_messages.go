@@ -23,6 +23,9 @@ func (n *note) Receive(ctx context.Context, line string) error {
 	return saved.Write(ctx, saved.Recipe(n.State))
 }
 
+// messagesHaveKeys is cleared by the versions that refuse a message with an idempotency key.
+var messagesHaveKeys = true
+
 func init() {
 	configure = append(configure, func(c *vatwork.Config) {
 		c.CallHooks = []vat.CallHook{func(ctx context.Context, _ vat.ClientCall) (context.Context, func(error)) {
@@ -44,6 +47,9 @@ func interruptDelivery() {
 	write(at("note", "sender"), saved.Send(func(ctx context.Context) error { return neighbor.Receive(ctx, "running") }))
 	<-isStuck
 	write(at("note", "sender"), saved.Send(func(ctx context.Context) error {
+		if !messagesHaveKeys {
+			return errors.Join(to.Receive(ctx, "unconfirmed"), to.Receive(ctx, "running"), to.Receive(ctx, "keyed"))
+		}
 		keyed := vat.WithIdempotencyKey(ctx, "message")
 		return errors.Join(to.Receive(ctx, "unconfirmed"), to.Receive(ctx, "running"),
 			to.Receive(keyed, "keyed"), to.Receive(keyed, "same key"))
