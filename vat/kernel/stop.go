@@ -43,8 +43,8 @@ func (q Stop) Run(ctx context.Context, plan stop.Plan) error {
 // Within is Run for the Close methods. It logs work that was cut off, because a deferred Close drops its error. A negative grace
 // period aborts the work without an error.
 func (q Stop) Within(grace time.Duration, plan stop.Plan) error {
-	log := q.vat.Local.Logger
-	if machine.HasCrashed(log) {
+	logger := q.vat.Local.Logger
+	if machine.HasCrashed(logger) {
 		grace = -1
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
@@ -54,10 +54,10 @@ func (q Stop) Within(grace time.Duration, plan stop.Plan) error {
 	case !errors.Is(err, context.DeadlineExceeded):
 		return err
 	case grace < 0:
-		log.Warn("calls in flight cut off", "err", err)
+		logger.Warn("calls in flight cut off", "err", err)
 		return nil
 	}
-	log.Warn("calls in flight cut off", "grace", grace, "err", err)
+	logger.Warn("calls in flight cut off", "grace", grace, "err", err)
 	return fmt.Errorf("vatwork: cut off after the grace period of %v: %w", grace, err)
 }
 

@@ -56,6 +56,12 @@ func (c *Call) countMessage() {
 	c.receipt.tally.sent()
 }
 
+// tally returns the Tally in the context of c, or nil.
+func (c *Call) tally() *Tally {
+	t, _ := c.options.Streams.(*Tally)
+	return t
+}
+
 // awaitSent returns the outcome of a call whose method has returned err.
 func (m *Incoming) awaitSent(err error) error {
 	for _, r := range m.params.Refs {
@@ -118,11 +124,12 @@ func (m *Incoming) askIfFree(r *Ref) <-chan bool {
 	return answer
 }
 
-// takesMessages reports whether the object is idle, or runs a message or a stream item that waits for no call.
+// takesMessages reports whether the object is idle, or runs a message or a stream item that waits for no call. A web page
+// doesn't say what its handlers wait for.
 func (o *object) takesMessages() bool {
 	m := o.holder()
-	if m == nil {
-		return true
+	if m == nil || o.isPage {
+		return !o.isPage
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

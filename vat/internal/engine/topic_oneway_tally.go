@@ -7,7 +7,6 @@ import (
 
 	"github.com/vatwork/vatwork/internal/base/syncutil"
 	"github.com/vatwork/vatwork/internal/core/mailbox"
-	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
@@ -28,16 +27,6 @@ type Tally struct {
 }
 
 const unsealed = 1 << 48
-
-// A TallyOwner is the subscription behind a Tally.
-type TallyOwner interface {
-	callctx.StreamObserver
-	batchObserver
-	// Failed is called outside of turns when a one-way message has failed. It must not block.
-	Failed(error)
-	// HasLeft reports whether a message has failed with err only because its subscriber has left. It is called outside of turns.
-	HasLeft(err error) bool
-}
 
 // Init prepares t for use.
 func (t *Tally) Init(owner TallyOwner) {
@@ -246,12 +235,6 @@ func (s *subscription) placeIn(b *binding) (p place) {
 		}
 	})
 	return p
-}
-
-// tally returns the Tally in the context of c, or nil.
-func (c *Call) tally() *Tally {
-	t, _ := c.options.Streams.(*Tally)
-	return t
 }
 
 // LogPanic logs a panic with its stack, for a deferred function that passes the panic on to another goroutine.
