@@ -9,6 +9,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/wire"
+	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -96,7 +97,7 @@ func TailCall[C ~capnp.ClientKind, P any, R ~capnp.StructKind, F interface{ Stru
 	}
 	answer, release := method(to, ctx, params)
 	defer release()
-	if c, ok := call.(interface{ Go() }); ok { // The calls of generated code have this method.
+	if c, ok := call.(interface{ Go() }); ok && !kernel.HasTailCalled(ctx) { // The calls of generated code have this method.
 		c.Go()
 	}
 	got, err := answer.Struct()

@@ -45,9 +45,8 @@
 // released or lost, its Shutdown method is called, if it has one: see [SpawnActor].
 //
 // A call that returns a reference doesn't block. Calls on that reference are pipelined, and fail if the first call
-// fails. Resolve waits for the reference to resolve. The first call is canceled if its context is done before then, so
-// a method that stores the reference must call Resolve before returning, or use a longer-lived context. A method that
-// returns the reference doesn't need to wait.
+// fails. Resolve waits for the reference to resolve. The first call is canceled if its context is done before then,
+// but a method that returns nil cancels nothing. If the reference is never used, the call's failure is a [DeadLetter].
 //
 // Parameters and results belong to the receiver. To save the copy of large Data parameters, a server can be a [ref.Borrower].
 //

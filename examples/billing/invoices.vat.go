@@ -20,6 +20,7 @@ func (x Account) Charge(ctx context.Context, cents int64) error {
 
 func (x Account) Owed(ctx context.Context) (cents int64, err error) {
 	c := ref.Begin(ctx, x.Ref, &account_owed, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(8)
 	r := c.Wait()
 	defer c.End()
 	return r.Int64(0), r.Err()

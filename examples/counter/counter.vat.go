@@ -15,6 +15,7 @@ type Counter struct{ ref.Ref }
 func (x Counter) Add(ctx context.Context, n int32) (total int32, err error) {
 	c := ref.Begin(ctx, x.Ref, &counter_add, capnp.ObjectSize{DataSize: 8}, 0)
 	c.Params().SetInt32(0, n)
+	c.ReturnsNumber(4)
 	r := c.Wait()
 	defer c.End()
 	return r.Int32(0), r.Err()

@@ -22,7 +22,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer v.Close()
+	defer v.Close() // runs the messages that are still queued
 	c, err := vat.SpawnPrivate(v, newCounter)
 	if err != nil {
 		log.Fatal(err)

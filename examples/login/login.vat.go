@@ -123,6 +123,7 @@ type File struct{ ref.Ref }
 func (x File) Read(ctx context.Context, offset uint64) (data []byte, err error) {
 	c := ref.Begin(ctx, x.Ref, &file_read, capnp.ObjectSize{DataSize: 8}, 0)
 	c.Params().SetUint64(0, offset)
+	c.ReturnsData(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Data(0), r.Err()

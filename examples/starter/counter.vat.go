@@ -14,6 +14,7 @@ type Counter struct{ ref.Ref }
 
 func (x Counter) Increment(ctx context.Context) (count int32, err error) {
 	c := ref.Begin(ctx, x.Ref, &counter_increment, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(4)
 	r := c.Wait()
 	defer c.End()
 	return r.Int32(0), r.Err()

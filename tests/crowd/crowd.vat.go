@@ -113,6 +113,7 @@ type Room struct{ ref.Ref }
 func (x Room) Invite(ctx context.Context, person uint32) (link string, err error) {
 	c := ref.Begin(ctx, x.Ref, &room_invite, capnp.ObjectSize{DataSize: 8}, 0)
 	c.Params().SetUint32(0, person)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()
@@ -139,6 +140,7 @@ func (x Room) Tallies(ctx context.Context) (tallies []Tally, err error) {
 
 func (x Room) Host(ctx context.Context) (node string, err error) {
 	c := ref.Begin(ctx, x.Ref, &room_host, capnp.ObjectSize{}, 0)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()

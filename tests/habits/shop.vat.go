@@ -148,6 +148,7 @@ type Cents struct{ ref.Ref }
 
 func (x Cents) Cents(ctx context.Context) (cents int64, err error) {
 	c := ref.Begin(ctx, x.Ref, &cents_cents, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(8)
 	r := c.Wait()
 	defer c.End()
 	return r.Int64(0), r.Err()
@@ -193,6 +194,7 @@ type Dollars struct{ ref.Ref }
 
 func (x Dollars) Dollars(ctx context.Context) (dollars float64, err error) {
 	c := ref.Begin(ctx, x.Ref, &dollars_dollars, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(8)
 	r := c.Wait()
 	defer c.End()
 	return r.Float64(0), r.Err()
@@ -239,6 +241,7 @@ type Desk struct{ ref.Ref }
 func (x Desk) Ask(ctx context.Context, question string) (answer string, err error) {
 	c := ref.Begin(ctx, x.Ref, &desk_ask, capnp.ObjectSize{PointerCount: 1}, len(question))
 	c.Params().SetText(0, question)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()

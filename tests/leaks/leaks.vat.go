@@ -16,6 +16,7 @@ type Desk struct{ ref.Ref }
 func (x Desk) Ask(ctx context.Context, text string) (answer string, err error) {
 	c := ref.Begin(ctx, x.Ref, &desk_ask, capnp.ObjectSize{PointerCount: 1}, len(text))
 	c.Params().SetText(0, text)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()

@@ -226,6 +226,7 @@ func (c cell) plan(seed uint64) plan {
 	if p.Publisher == "actor" { // As a dimension, it would give all seeds other programs.
 		p.Visitor = []string{"cancels", "disconnects"}[seed/2%2]
 	}
+	p.Habit = habits[seed%uint64(len(habits))] // The same holds for this.
 	if j, ok := neighbors[c["neighbor"]]; ok {
 		p.Jobs = append(p.Jobs, j)
 	}

@@ -21,6 +21,7 @@ var rules = map[string]rule{
 	"runs":         {"the method ran %.1f times for each item", 2, 0.5, 0},
 	"failed-calls": {"%.0f calls failed", 2, 3, 0},
 	"missed":       {"%.0f never arrived", 2, 3, 0},
+	"lost":         {"%.0f orders were neither placed nor reported", 1, 0, 0},
 	"late":         {"%.0f values arrived after their subscriber had left", 1, 0, 0},
 	"dead-letters": {"%.0f messages became dead letters", 1, 0, 0},
 	"close":        {"a Close took %.1f s", 2, 1, 3},

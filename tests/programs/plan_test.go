@@ -13,6 +13,7 @@ type plan struct {
 	Event            string
 	At, Gap          time.Duration // when the event begins, and the pause in a rolling restart
 	Middleware       string
+	Habit            string // how a method treats its context and its calls: see habits_test.go
 	Reports          string // who reports to a ledger
 	Topic, Publisher string
 	Visitor          string        // how a further subscriber leaves: "cancels" or "disconnects"; "" without one

@@ -13,6 +13,12 @@ interface Ledger {
   record @0 ();
 }
 
+interface Cart {
+  # Takes an order, which it passes on without waiting. Its caller ignores the receipt.
+
+  order @0 () -> (receipt :Ledger);
+}
+
 interface Ticker {
   publish @0 ();
   subscribe @1 (listener :Listener);

@@ -121,6 +121,7 @@ func (w *world) play(t *testing.T) result {
 	w.deploy()
 	w.startJobs(t)
 	w.startTopic()
+	w.startOrders()
 	time.Sleep(w.At)
 	w.happen()
 	for !w.isDone() && time.Since(w.began) < w.Patience {
@@ -150,6 +151,9 @@ func (w *world) deployHost(i int) {
 			w.addIndex(workers)
 		}
 		if _, err := saved.Serve(ctx, node, options, workers, ledgers(), w.tickers()); err != nil {
+			return err
+		}
+		if err := vatwork.Publish(ctx, node, "shop", NewCart(shop{w}), vatwork.InGroup()); err != nil {
 			return err
 		}
 		if i == 0 && w.Publisher == "actor" {

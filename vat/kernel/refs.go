@@ -61,3 +61,9 @@ type Outlasting interface {
 
 // CheckPublished returns an error if x must not be offered to other programs, because they would bypass its client interceptors.
 func CheckPublished[C ref.Kind](x C) error { return gocapnp.CheckPublished(x) }
+
+// HasTailCalled reports whether the method that got ctx has made a tail call, which leaves when it returns. Only that method may ask.
+func HasTailCalled(ctx context.Context) bool {
+	m := engine.IncomingOf(ctx)
+	return m != nil && m.HasTailCalled()
+}

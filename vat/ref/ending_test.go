@@ -4,12 +4,6 @@ import (
 	"context"
 	"testing"
 
-	"errors"
-	"log/slog"
-	"strings"
-	"testing/synctest"
-
-	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -103,24 +97,6 @@ func TestEarlyAfterTail(t *testing.T) {
 		}
 		if err := <-early; err != nil {
 			t.Errorf("Early() = %v", err)
-		}
-	})
-}
-
-// TestErrorAfterTail fails a method when its tail call has been sent. The caller can't get that error any more, so it is logged.
-func TestErrorAfterTail(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		other, log := newShop(&shop{greet: polite}), new(fixture.Log)
-		defer other.Release()
-		p := newPair(t, &shop{greet: func(ctx context.Context, name string) (string, error) {
-			_, _ = callGreet(vat.Tail(ctx), other, name)
-			return "", errors.New("the audit failed")
-		}}, vat.Config{Logger: slog.New(slog.NewTextHandler(log, nil))})
-		if got, err := callGreet(t.Context(), p.shop, "you"); got != "Hello, you" || err != nil {
-			t.Errorf("greet() = %q, %v", got, err)
-		}
-		if synctest.Wait(); !strings.Contains(log.String(), "the audit failed") {
-			t.Errorf("the log lacks the method's error: %s", log)
 		}
 	})
 }

@@ -109,6 +109,7 @@ func methodsOf(all []ref.Method, s *shop) []ref.Method {
 func callGreet(ctx context.Context, x ref.Ref, name string) (string, error) {
 	c := ref.Begin(ctx, x, greet, one, len(name))
 	c.Params().SetText(0, name)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()

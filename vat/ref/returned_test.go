@@ -2,7 +2,6 @@ package ref_test
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,8 +10,8 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// TestReturnReference returns a reference from a call that lasts longer than the method. The call goes on for the caller. A copy that
-// the object keeps breaks when the context of the method ends.
+// TestReturnReference returns a reference from a call that lasts longer than the method. The call goes on for the caller, and for
+// a copy that the object keeps.
 func TestReturnReference(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer time.Sleep(time.Minute) // for timers of the vats
@@ -36,10 +35,10 @@ func TestReturnReference(t *testing.T) {
 		p := startPair(t, vat.Config{Offer: anyShop{first}})
 		got := callOpen(t.Context(), p.shop)
 		synctest.Wait()
-		if err := kept.Resolve(t.Context()); !errors.Is(err, context.Canceled) {
-			t.Errorf("the copy that the object has kept: %v, want that it is canceled", err)
-		}
 		close(goOn)
+		if err := kept.Resolve(t.Context()); err != nil {
+			t.Errorf("the copy that the object has kept: %v", err)
+		}
 		if text, err := callGreet(t.Context(), got, "world"); text != "Hello, world" || err != nil {
 			t.Errorf("greet() = %q, %v", text, err)
 		}

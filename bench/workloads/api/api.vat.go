@@ -65,6 +65,7 @@ type Fibonacci struct{ ref.Ref }
 func (x Fibonacci) Compute(ctx context.Context, n int64) (value int64, err error) {
 	c := ref.Begin(ctx, x.Ref, &fibonacci_compute, capnp.ObjectSize{DataSize: 8}, 0)
 	c.Params().SetInt64(0, n)
+	c.ReturnsNumber(8)
 	r := c.Wait()
 	defer c.End()
 	return r.Int64(0), r.Err()
@@ -252,6 +253,7 @@ func (x Account) Transfer(ctx context.Context, to Account, amount int64) error {
 func (x Account) Deposit(ctx context.Context, amount int64) (balance int64, err error) {
 	c := ref.Begin(ctx, x.Ref, &account_deposit, capnp.ObjectSize{DataSize: 8}, 0)
 	c.Params().SetInt64(0, amount)
+	c.ReturnsNumber(8)
 	r := c.Wait()
 	defer c.End()
 	return r.Int64(0), r.Err()
@@ -433,6 +435,7 @@ func (x Feed) Subscribe(ctx context.Context, subscriber Sink) error {
 
 func (x Feed) Count(ctx context.Context) (subscribers int64, err error) {
 	c := ref.Begin(ctx, x.Ref, &feed_count, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(8)
 	r := c.Wait()
 	defer c.End()
 	return r.Int64(0), r.Err()

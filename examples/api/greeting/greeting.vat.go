@@ -16,6 +16,7 @@ type Greeter struct{ ref.Ref }
 func (x Greeter) Greet(ctx context.Context, name string) (greeting string, err error) {
 	c := ref.Begin(ctx, x.Ref, &greeter_greet, capnp.ObjectSize{PointerCount: 1}, len(name))
 	c.Params().SetText(0, name)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()

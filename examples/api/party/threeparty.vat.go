@@ -170,6 +170,7 @@ type CapBar struct{ ref.Ref }
 func (x CapBar) Creek(ctx context.Context, creekArg string) (creekResult string, err error) {
 	c := ref.Begin(ctx, x.Ref, &capBar_creek, capnp.ObjectSize{PointerCount: 1}, len(creekArg))
 	c.Params().SetText(0, creekArg)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()

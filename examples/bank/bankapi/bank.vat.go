@@ -16,6 +16,7 @@ type Account struct{ ref.Ref }
 func (x Account) Add(ctx context.Context, cents int64) (balance int64, err error) {
 	c := ref.Begin(ctx, x.Ref, &account_add, capnp.ObjectSize{DataSize: 8}, 0)
 	c.Params().SetInt64(0, cents)
+	c.ReturnsNumber(8)
 	r := c.Wait()
 	defer c.End()
 	return r.Int64(0), r.Err()

@@ -271,6 +271,7 @@ type Seat struct{ ref.Ref }
 func (x Seat) Move(ctx context.Context, steps uint8) (total uint8, err error) {
 	c := ref.Begin(ctx, x.Ref, &seat_move, capnp.ObjectSize{DataSize: 8}, 0)
 	c.Params().SetUint8(0, steps)
+	c.ReturnsNumber(1)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint8(0), r.Err()
@@ -278,6 +279,7 @@ func (x Seat) Move(ctx context.Context, steps uint8) (total uint8, err error) {
 
 func (x Seat) Hint(ctx context.Context) (steps uint8, err error) {
 	c := ref.Begin(ctx, x.Ref, &seat_hint, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(1)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint8(0), r.Err()
@@ -330,6 +332,7 @@ func (x Board) Move(ctx context.Context, player string, steps uint8) (total uint
 	p := c.Params()
 	p.SetText(0, player)
 	p.SetUint8(0, steps)
+	c.ReturnsNumber(1)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint8(0), r.Err()
@@ -337,6 +340,7 @@ func (x Board) Move(ctx context.Context, player string, steps uint8) (total uint
 
 func (x Board) Total(ctx context.Context) (total uint8, err error) {
 	c := ref.Begin(ctx, x.Ref, &board_total, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(1)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint8(0), r.Err()
@@ -425,6 +429,7 @@ type Bot struct{ ref.Ref }
 func (x Bot) Suggest(ctx context.Context, total uint8) (steps uint8, err error) {
 	c := ref.Begin(ctx, x.Ref, &bot_suggest, capnp.ObjectSize{DataSize: 8}, 0)
 	c.Params().SetUint8(0, total)
+	c.ReturnsNumber(1)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint8(0), r.Err()

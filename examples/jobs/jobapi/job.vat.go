@@ -70,6 +70,7 @@ func (x Job) Start(ctx context.Context, text string) error {
 // Returns a link that allows only Viewer and Output, and revokes an earlier one.
 func (x Job) Share(ctx context.Context) (link string, err error) {
 	c := ref.Begin(ctx, x.Ref, &job_share, capnp.ObjectSize{}, 0)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()

@@ -15,6 +15,7 @@ type Shop struct{ ref.Ref }
 func (x Shop) Buy(ctx context.Context, order Order) (total uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_buy, capnp.ObjectSize{PointerCount: 1}, 0)
 	c.Params().SetNested(0, order.CapnpSize(), order.WriteCapnp)
+	c.ReturnsNumber(4)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint32(0), r.Err()

@@ -14,6 +14,7 @@ type View struct{ ref.Ref }
 
 func (x View) Position(ctx context.Context) (meters int32, err error) {
 	c := ref.Begin(ctx, x.Ref, &view_position, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(4)
 	r := c.Wait()
 	defer c.End()
 	return r.Int32(0), r.Err()

@@ -16,6 +16,7 @@ type Room struct{ ref.Ref }
 func (x Room) Say(ctx context.Context, text string) (number uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &room_say, capnp.ObjectSize{PointerCount: 1}, len(text))
 	c.Params().SetText(0, text)
+	c.ReturnsNumber(4)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint32(0), r.Err()

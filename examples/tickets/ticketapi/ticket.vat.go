@@ -85,6 +85,7 @@ func (x Order) Buy(ctx context.Context, show string, seat uint32) (step Step, er
 	p := c.Params()
 	p.SetText(0, show)
 	p.SetUint32(0, seat)
+	c.ReturnsNumber(2)
 	r := c.Wait()
 	defer c.End()
 	return Step(r.Uint16(0)), r.Err()

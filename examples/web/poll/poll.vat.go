@@ -16,6 +16,7 @@ type Ballot struct{ ref.Ref }
 func (x Ballot) Vote(ctx context.Context, choice uint32) (votesLeft uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &ballot_vote, capnp.ObjectSize{DataSize: 8}, 0)
 	c.Params().SetUint32(0, choice)
+	c.ReturnsNumber(4)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint32(0), r.Err()
@@ -71,6 +72,7 @@ type Poll struct{ ref.Ref }
 func (x Poll) Invite(ctx context.Context, voter string) (link string, err error) {
 	c := ref.Begin(ctx, x.Ref, &poll_invite, capnp.ObjectSize{PointerCount: 1}, len(voter))
 	c.Params().SetText(0, voter)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()

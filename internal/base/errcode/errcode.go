@@ -36,6 +36,15 @@ const (
 	// So the caller's reference isn't broken.
 	ReachedID = 0xc4d81f7a2b6e9035
 
+	// TransientID marks an error that has lost the code Stopped, because a method has passed it on. A retry may still succeed.
+	TransientID = 0xe84b60d3a7c1f925
+
+	Gone           = "the saved reference is gone"
+	Revoked        = "the reference was revoked"
+	Forbidden      = "the reference does not allow this call"
+	KeyReused      = "the idempotency key was used with other arguments"
+	KeyOutcomeLost = "an earlier call with this idempotency key has run and has no stored outcome"
+
 	Panicked    = "the method panicked"
 	Stopped     = "the actor has stopped"
 	NoSuchName  = "no such name"

@@ -106,6 +106,7 @@ type Bucket struct{ ref.Ref }
 
 func (x Bucket) Count(ctx context.Context) (count uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &bucket_count, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(4)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint32(0), r.Err()

@@ -36,6 +36,7 @@ func (x User) Delete(ctx context.Context) error {
 
 func (x User) NextNumber(ctx context.Context) (number uint64, err error) {
 	c := ref.Begin(ctx, x.Ref, &user_nextNumber, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(8)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint64(0), r.Err()
@@ -408,6 +409,7 @@ func (x Account) Add(ctx context.Context, cents int64) error {
 
 func (x Account) Read(ctx context.Context) (cents int64, err error) {
 	c := ref.Begin(ctx, x.Ref, &account_read, capnp.ObjectSize{}, 0)
+	c.ReturnsNumber(8)
 	r := c.Wait()
 	defer c.End()
 	return r.Int64(0), r.Err()

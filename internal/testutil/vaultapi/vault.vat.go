@@ -16,6 +16,7 @@ type Window struct{ ref.Ref }
 func (x Window) Look(ctx context.Context, number uint32) (count uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &window_look, capnp.ObjectSize{DataSize: 8}, 0)
 	c.Params().SetUint32(0, number)
+	c.ReturnsNumber(4)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint32(0), r.Err()

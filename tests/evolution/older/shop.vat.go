@@ -15,6 +15,7 @@ type Shop struct{ ref.Ref }
 func (x Shop) Buy(ctx context.Context, item string) (price uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_buy, capnp.ObjectSize{PointerCount: 1}, len(item))
 	c.Params().SetText(0, item)
+	c.ReturnsNumber(4)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint32(0), r.Err()
@@ -35,6 +36,7 @@ func (x Shop) Reserve(ctx context.Context, item string, days uint32) (number uin
 	p := c.Params()
 	p.SetText(0, item)
 	p.SetUint32(0, days)
+	c.ReturnsNumber(8)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint64(0), r.Err()
@@ -43,6 +45,7 @@ func (x Shop) Reserve(ctx context.Context, item string, days uint32) (number uin
 func (x Shop) Visit(ctx context.Context, guest Guest) (greeting string, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_visit, capnp.ObjectSize{PointerCount: 1}, 0)
 	c.Params().SetRef(0, guest.Ref)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()
@@ -172,6 +175,7 @@ type Guest struct{ ref.Ref }
 func (x Guest) Hello(ctx context.Context, name string) (answer string, err error) {
 	c := ref.Begin(ctx, x.Ref, &guest_hello, capnp.ObjectSize{PointerCount: 1}, len(name))
 	c.Params().SetText(0, name)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()

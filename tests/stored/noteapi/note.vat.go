@@ -22,6 +22,7 @@ func (x Note) Read(ctx context.Context) (lines []string, err error) {
 func (x Note) Add(ctx context.Context, line string) (count uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &note_add, capnp.ObjectSize{PointerCount: 1}, len(line))
 	c.Params().SetText(0, line)
+	c.ReturnsNumber(4)
 	r := c.Wait()
 	defer c.End()
 	return r.Uint32(0), r.Err()
@@ -38,6 +39,7 @@ func (x Note) Receive(ctx context.Context, line string) error {
 func (x Note) Run(ctx context.Context, script string) (result string, err error) {
 	c := ref.Begin(ctx, x.Ref, &note_run, capnp.ObjectSize{PointerCount: 1}, len(script))
 	c.Params().SetText(0, script)
+	c.ReturnsText(0)
 	r := c.Wait()
 	defer c.End()
 	return r.Text(0), r.Err()

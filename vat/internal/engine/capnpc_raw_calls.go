@@ -30,7 +30,9 @@ func BeginRaw(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSi
 func (c RawCall) beginWait() {
 	if !isStreaming(&c.local.Call) && !IsTail(c.ctx) {
 		m, isOfActor := waiterOf(c.ctx)
-		c.wait = m.beginWait(c.ctx, SentCall(c), 0, isOfActor)
+		if w := m.beginWait(c.ctx, SentCall(c), 0, isOfActor); w != nil {
+			c.receipt.onEnd = Both(func(error) { w.end() }, c.receipt.onEnd)
+		}
 	}
 }
 
@@ -43,13 +45,16 @@ func (c RawCall) AwaitWindow() error {
 	return c.awaitWindow(c.raw.Window)
 }
 
+// MarkPipelined says that the target of c is a field in the results of another call.
+func (c RawCall) MarkPipelined() { c.followsCall = true }
+
 // Refuse makes c fail with err instead of being sent.
 func (c RawCall) Refuse(err error) { c.params.Fail(err) }
 
 // RawResults returns the results of c, which has ended. They are valid until End.
 func (c RawCall) RawResults() (capnp.Struct, error) {
 	if c.err != nil {
-		return capnp.Struct{}, fault.ErrorOf(c.err)
+		return capnp.Struct{}, fault.ErrorOf(c.ownError(c.err))
 	}
 	var root capnp.Struct
 	c.readResults(&root)

@@ -23,6 +23,8 @@ type step struct {
 	target  *Ref         // of call
 	failure *failure     // once it has failed
 	trace   *meter.Trace // that the chain has begun, or nil: see meteredCall.chainTrace
+
+	unreceived *unreceived // once it has failed; may be nil
 }
 
 // A failure names the call that caused an error.
@@ -30,6 +32,8 @@ type failure struct {
 	method *capnp.Method
 	host   *session.Session // may be nil
 	reason string           // the text of the exception, which pipelined calls inherit
+
+	followsCall bool // as in the Call
 
 	isGivenUp bool  // The call's context has ended.
 	why       error // what the call was waiting for then; may be nil
@@ -59,6 +63,15 @@ func (c *Call) notePromises() {
 // hasStep reports whether r knows a call that may explain its errors.
 func (r *Ref) hasStep() bool { return r.step.Load() != nil || r.state.Load()&hasPromiser != 0 }
 
+// isPending reports whether r, which may be null, is the result of a call that hasn't ended.
+func (r *Ref) isPending() bool {
+	if r == nil {
+		return false
+	}
+	s := r.step.Load()
+	return s != nil && s.call != nil
+}
+
 // rejection returns the error of a broken destination, or nil. Null and released references have none, because no call has caused it.
 func rejection(to graph.Destination) error {
 	end := graph.End(graph.BeyondEmbargo(to))
@@ -83,8 +96,8 @@ func (c *Call) endStep() {
 		return
 	}
 	var next *step
-	if t := c.pipelined[0].step.trace; t != nil || c.failed != nil {
-		next = &step{failure: c.failed, trace: t}
+	if t := c.pipelined[0].step.trace; t != nil || c.err != nil {
+		next = &step{failure: c.failed, trace: t, unreceived: c.newUnreceived()}
 	}
 	for _, p := range c.pipelined {
 		p.ref.step.Store(next)
@@ -97,7 +110,7 @@ func (c *Call) findFailure() {
 		c.failed = c.to.failureFor(c.err)
 	}
 	if c.failed == nil && len(c.pipelined) > 0 {
-		c.failed = &failure{method: c.method, host: c.host, reason: fault.ExceptionOf(c.err).Reason}
+		c.failed = &failure{method: c.method, host: c.host, reason: fault.ExceptionOf(c.err).Reason, followsCall: c.followsCall}
 	}
 }
 
@@ -170,7 +183,9 @@ func (f failure) explainWait(err error) (*failure, error) {
 // in a turn.
 func (e *Engine) errorOf(m *capnp.Method, host *session.Session, f *failure, err error) error {
 	if f.caused(err) {
-		m, host = f.method, f.host
+		if m, host = f.method, f.host; f.followsCall {
+			err = fault.ExceptionOf(err).AfterRun()
+		}
 	}
 	return fault.OfCall(m, e.nameOf(host), err)
 }
@@ -193,7 +208,8 @@ func (r *Ref) brokenBy(err error) *failure {
 		if !r.isBrokenWith(e) {
 			break
 		}
-		first, r = &failure{method: s.call.method, host: session.FinalHostOf(s.target.destination()), reason: e.Reason}, s.target
+		first = &failure{method: s.call.method, host: session.FinalHostOf(s.target.destination()), reason: e.Reason, followsCall: s.call.followsCall}
+		r = s.target
 	}
 	return first
 }

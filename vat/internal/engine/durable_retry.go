@@ -97,6 +97,8 @@ func IsTransient(err error) bool {
 			return true
 		}
 	}
-	isAborted := slices.ContainsFunc(fault.DetailsOf(err), func(d rpc.Detail) bool { return d.ID == errcode.AbortedID }) // in another vat
-	return isAborted || errcode.IsAborted(err) || errors.Is(err, context.DeadlineExceeded)
+	isMarked := slices.ContainsFunc(fault.DetailsOf(err), func(d rpc.Detail) bool {
+		return d.ID == errcode.AbortedID || d.ID == errcode.TransientID // from another vat, or passed on
+	})
+	return isMarked || errcode.IsAborted(err) || errors.Is(err, context.DeadlineExceeded)
 }

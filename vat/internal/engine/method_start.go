@@ -1,9 +1,16 @@
 package engine
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"log/slog"
 	"sync"
 
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/base/syncutil"
 	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/streams"
@@ -11,17 +18,24 @@ import (
 
 // A task is a function that Start runs, and its context. Its waits block a method only while that waits for the task.
 type task struct {
-	context.Context                 // of the caller of Start
+	context.Context                 // given, or one that outlasts the method of given
+	given           context.Context // by the caller of Start
+	sentWith        *sendContext    // of given; may be nil
 	options         callctx.Options // of the function's calls
 	goroutine       pool.Goroutine  // runs the function
 	starter         streams.Sender
-	err             error // of the function; set before isDone
+	err             error         // of the function; set before isDone
+	awaited         chan struct{} // closed when isAwaited is set; nil without sentWith
 
-	mu      sync.Mutex // guards what follows
-	changed sync.Cond
-	hasSent bool
-	isDone  bool
-	waiting []pool.Goroutine // in wait
+	mu         sync.Mutex // guards what follows
+	changed    sync.Cond
+	hasSent    bool
+	isDone     bool
+	isAwaited  bool
+	waiting    []pool.Goroutine // in wait
+	vat        *Engine          // of the last call that has failed, or nil
+	method     *capnp.Method    // of that call
+	unreceived *unreceived      // may be nil
 }
 
 // taskKey is the context key of the *task.
@@ -45,9 +59,9 @@ func Start(ctx context.Context, f func(context.Context) error) (wait func() erro
 		return func() error { return ErrNilContext }
 	}
 	outer := callctx.OptionsOf(ctx)
-	t := &task{Context: ctx, options: *outer, starter: CurrentSender()}
+	t := &task{Context: ctx, given: ctx, options: *outer, starter: CurrentSender(), method: &startMethodName}
 	t.changed.L, t.options.Sent = &t.mu, func() { t.set(&t.hasSent) }
-	go t.run(f)
+	go t.run(f, t.outlastMethod())
 	t.mu.Lock()
 	for !t.hasSent && !t.isDone {
 		t.changed.Wait()
@@ -60,10 +74,69 @@ func Start(ctx context.Context, f func(context.Context) error) (wait func() erro
 	return t.wait
 }
 
-func (t *task) run(f func(context.Context) error) {
+// startMethodName stands for a function of Start in a dead letter, if none of its calls has failed.
+var startMethodName = capnp.Method{InterfaceName: "vat", MethodName: "Start"}
+
+// outlastMethod keeps the context of t alive when its method returns nil. The function must call end when it returns.
+func (t *task) outlastMethod() (end func()) {
+	if t.sentWith = sendContextOf(t.given); t.sentWith == nil || t.given.Err() != nil {
+		return func() {}
+	}
+	own, cancel := context.WithCancelCause(context.WithoutCancel(t.given))
+	stopTimer := context.CancelFunc(func() {})
+	if deadline, ok := t.given.Deadline(); ok {
+		own, stopTimer = context.WithDeadline(own, deadline)
+	}
+	t.Context, t.awaited = own, make(chan struct{})
+	stop := context.AfterFunc(t.given, func() {
+		cause := context.Cause(t.given)
+		if t.sentWith.mayOutlast(t.given) {
+			cause = t.sentWith.outlast(t.given, own.Done(), t.awaited)
+		}
+		if !isPastDeadline(own) { // Otherwise its timer ends it, with the right error.
+			cancel(cause)
+		}
+	})
+	return func() {
+		stop()
+		cancel(ErrReturned)
+		stopTimer()
+	}
+}
+
+var errStartPanicked = errcode.With(errors.New("the function of vat.Start panicked, or called runtime.Goexit"), errcode.Panicked)
+
+func (t *task) run(f func(context.Context) error, end func()) {
+	t.goroutine, t.err = pool.CurrentGoroutine(), errStartPanicked
+	defer t.finish()
+	defer end()
+	log := slog.Default()
+	if e := vatOf(t.given); e != nil {
+		log = e.Repeats
+	}
+	defer syncutil.LogPanic(log, "the function of vat.Start")
+	t.err = errcode.Safe(f(t))
+}
+
+// noteFailure records that the call c of the function has failed.
+func (t *task) noteFailure(c *Call) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.vat, t.method = c.e, c.method
+}
+
+// finish is called when the function has returned.
+func (t *task) finish() {
 	defer t.set(&t.isDone)
-	t.goroutine = pool.CurrentGoroutine()
-	t.err = f(t)
+	if t.err == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := cmp.Or(t.vat, vatOf(t.given)); e != nil && !t.isAwaited {
+		t.unreceived = &unreceived{e: e}
+		t.unreceived.add(t.method, t.err, t.sentWith.sender(), t)
+	}
 }
 
 func (t *task) set(flag *bool) {
@@ -78,6 +151,11 @@ func (t *task) set(flag *bool) {
 func (t *task) wait() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if !t.isAwaited && t.awaited != nil {
+		close(t.awaited)
+	}
+	t.isAwaited = true
+	t.unreceived.end(false)
 	for !t.isDone {
 		t.waiting = append(t.waiting, pool.CurrentGoroutine())
 		t.changed.Wait()

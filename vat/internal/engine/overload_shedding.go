@@ -50,7 +50,7 @@ func (m *Incoming) runOrShed(b mailbox.Budget, now time.Duration) error {
 // outcomeOf classifies the end of the method of m, which has returned err.
 func (m *Incoming) outcomeOf(err error) mailbox.Outcome {
 	switch {
-	case m.ending == tailCalled:
+	case m.ending == tailCalled && err == nil:
 		return mailbox.Succeeded
 	case m.Err() != nil:
 		return mailbox.Canceled

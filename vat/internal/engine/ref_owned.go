@@ -24,6 +24,7 @@ func (r *Ref) Engine() *Engine {
 // Keep returns a new reference through e to the object of r, or nil if r is null or has resolved to null. It waits for a turn.
 // The caller must release the result.
 func (r *Ref) Keep(e *Engine) (kept *Ref) {
+	r.noteUse()
 	if r == nil || r.err != nil {
 		return r
 	}

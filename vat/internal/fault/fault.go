@@ -72,6 +72,21 @@ func MayHaveRun(err error) error {
 	return ErrorOf(ExceptionOf(fmt.Errorf("%w", err)).AfterRun())
 }
 
+// PassedOn returns err, which a method has returned, without what describes only the method's own call or reference. If the method has
+// waited for a tail call, that was its caller's call, too.
+func PassedOn(err error, isOfTail bool) error {
+	_, isOfCall := errors.AsType[*rpc.Exception](err)
+	_, isOfRuntime := errors.AsType[*exc.Exception](err)
+	details := DetailsOf(err)
+	if !isOfCall && !isOfRuntime && !slices.Contains(details, rpc.Detail{ID: errcode.CodeID, Data: errcode.Gone}) {
+		return err // The method itself has chosen the code, as when it refuses its caller.
+	}
+	if !slices.ContainsFunc(details, func(d rpc.Detail) bool { return !d.PassesOn(isOfTail) }) {
+		return err
+	}
+	return ErrorOf(ExceptionOf(err).PassedOn(isOfTail))
+}
+
 // annotation is the type of the errors in which go-capnp puts a method name before another text.
 var annotation = reflect.TypeOf(exc.WrapError("", io.EOF))
 
@@ -156,15 +171,27 @@ func DetailsOf(err error) []rpc.Detail {
 // CallerError returns the error of a call whose caller's context has ended. It wraps the error of the context and its cause, and has the
 // type of the cause. A cause that is disconnected, such as a shutdown, is not the choice of the caller, so the text does not blame it.
 func CallerError(ctx context.Context) error {
-	cause := MayHaveRun(errcode.Safe(cmp.Or(context.Cause(ctx), ctx.Err()))) // In an errgroup, the cause is the error of another call.
-	if err := ctx.Err(); err != nil && !errors.Is(cause, err) {
+	return contextError(ctx.Err(), cmp.Or(context.Cause(ctx), ctx.Err()))
+}
+
+// CauseError is like CallerError, for a context that has ended with cause.
+func CauseError(cause error) error {
+	if cause == context.DeadlineExceeded {
+		return contextError(cause, cause)
+	}
+	return contextError(context.Canceled, cause)
+}
+
+func contextError(err, cause error) error {
+	cause = MayHaveRun(errcode.Safe(cause)) // In an errgroup, the cause is the error of another call.
+	if err != nil && !errors.Is(cause, err) {
 		cause = fmt.Errorf("%w (%w)", cause, err)
 	}
 	if typeOf(cause) == rpc.Disconnected {
 		return &exc.Exception{Type: exc.Disconnected, Cause: cause}
 	}
 	what := "call canceled by its caller"
-	if ctx.Err() == context.DeadlineExceeded { // A method may return the error to a caller that has canceled nothing.
+	if err == context.DeadlineExceeded { // A method may return the error to a caller that has canceled nothing.
 		what = "call timed out"
 	}
 	return &exc.Exception{Type: exc.Type(typeOf(cause)), Cause: fmt.Errorf("%s: %w", what, cause)}
@@ -172,7 +199,8 @@ func CallerError(ctx context.Context) error {
 
 // OfCall returns the error of a call of m at a host, which is "" for this vat.
 func OfCall(m *capnp.Method, host string, err error) error {
-	e := &CallError{Method: m, At: host, Cause: ExceptionOf(err)}
+	e := &CallError{Method: m, Cause: ExceptionOf(err)}
+	e.At = cmp.Or(e.Cause.Place(), host)
 	return &exc.Exception{Type: exc.Type(e.Cause.Type), Cause: e}
 }
 

@@ -124,7 +124,7 @@ func TestNarrowNoWayAround(t *testing.T) {
 						b.Errorf("Look() = %v", err)
 					}
 					b.wantCode("Open() after an allowed call", vaultapi.Vault(got).Open(b.Context()), vat.Forbidden)
-					b.wantCode("Open() by the vault itself", x.OpenOther(b.Context(), got), vat.Forbidden)
+					b.wantError("Open() by the vault itself", x.OpenOther(b.Context(), got), exc.Failed, string(vat.Forbidden)) // a method passes on only the text
 					if err := grant.Revoke(b.Context()); err != nil {
 						b.Fatal(err)
 					}

@@ -262,7 +262,7 @@ func TestAskKeepsResults(t *testing.T) {
 	skip := func(context.Context, vat.ServerCall, func(context.Context) error) error { return nil }
 	withJournal(t, func(t *testing.T, _ *vat.Vat, p vat.Private[*journal]) {
 		_, err := vat.Ask(t.Context(), p, (*journal).list)
-		wantPart(t, err, "did not run")
+		wantPart(t, err, "without calling next")
 	}, vat.Intercepted(skip))
 }
 

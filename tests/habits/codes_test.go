@@ -1,0 +1,66 @@
+package habits
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// TestChainIsNeverNotRun refuses the second call of an expression whose first call has run. Repeating it would place two orders.
+func TestChainIsNeverNotRun(t *testing.T) {
+	retry := func(ctx context.Context, _ vat.ClientCall, next next) error { return next(ctx) }
+	for _, cfg := range []vat.Config{{}, {ClientInterceptors: []vat.ClientInterceptor{retry}}} {
+		withVat(t, cfg, func(t *testing.T, v *vat.Vat, _ *fixture.Log) {
+			ctx := t.Context()
+			shop := fixture.Must(vat.SpawnActor[Shop](v, ShopMethods, func(context.Context, vat.Actor) (ShopServer, error) {
+				return shopFunc(func(context.Context, string) (Order, error) { return Order(DeskFunc(echo)), nil }), nil // It lacks Confirm.
+			}))
+			if err := shop.Place(ctx, "tea").Confirm(ctx); err == nil || errors.Is(err, vat.NotRun) {
+				t.Errorf("the chain: %v, want an error without NotRun", err)
+			}
+			order := shop.Place(ctx, "tea")
+			time.Sleep(time.Second)
+			if err := order.Confirm(ctx); err == nil || errors.Is(err, vat.NotRun) {
+				t.Errorf("the chain with a quick first call: %v, want an error without NotRun", err)
+			}
+			if err := order.Confirm(ctx); !errors.Is(err, vat.NotRun) {
+				t.Errorf("the next call: %v, want NotRun", err)
+			}
+			if err := Shop(spawnDesk(v, echo)).Place(ctx, "tea").Confirm(ctx); !errors.Is(err, vat.NotRun) {
+				t.Errorf("a chain whose first call is refused: %v, want NotRun", err)
+			}
+		})
+	}
+}
+
+// TestCodesDescribeOwnCall has a method return the error of a call of its own.
+func TestCodesDescribeOwnCall(t *testing.T) {
+	const soldOut vat.ErrorCode = "sold out"
+	withVat(t, vat.Config{}, func(t *testing.T, v *vat.Vat, _ *fixture.Log) {
+		for _, code := range []vat.ErrorCode{saved.Gone, vat.Revoked, vat.Forbidden, vat.Stopped, vat.StreamMoved, vat.KeyReused, vat.KeyOutcomeLost} {
+			inner := spawnDesk(v, func(context.Context, string) (string, error) { return "", fmt.Errorf("%w: %w", code, soldOut) })
+			if _, err := inner.Ask(t.Context(), ""); errors.Is(err, code) == (code == saved.Gone) {
+				t.Errorf("%v: a method's own choice arrives as %q", code, vat.CodeOf(err))
+			}
+			_, err := spawnDesk(v, inner.Ask).Ask(t.Context(), "")
+			if errors.Is(err, code) || vat.CodeOf(err) != soldOut {
+				t.Errorf("%v: the caller gets the code %q, or the inner one", code, vat.CodeOf(err))
+			}
+		}
+		stopped := spawnDesk(v, echo)
+		fixture.Check(t, vat.Stop(t.Context(), v, stopped, nil))
+		if _, err := stopped.Ask(t.Context(), ""); !errors.Is(err, vat.Stopped) {
+			t.Errorf("the stopped actor: %v, want the code Stopped", err)
+		}
+		_, err := spawnDesk(v, func(ctx context.Context, _ string) (string, error) { return stopped.Ask(vat.Tail(ctx), "") }).Ask(t.Context(), "")
+		if err == nil || errors.Is(err, vat.Stopped) {
+			t.Errorf("a tail call to it: %v, want an error without the code Stopped", err)
+		}
+	})
+}
