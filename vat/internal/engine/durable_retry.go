@@ -62,7 +62,7 @@ func (r *KeyedRetry) Attempt(ctx context.Context, f func(context.Context) error)
 var firstTryMark = []string{capability.FirstTryHeader, "1"}
 
 // joinAttempt refuses c, which has a key, if its attempt has already called the same method of the same reference.
-func (c *Call) joinAttempt() (err error) {
+func (c repeatedCall) joinAttempt() (err error) {
 	a, _ := c.ctx.Value(keyedAttemptKey{}).(*keyedAttempt)
 	if a == nil || a.Key != c.local.Caller.IdempotencyKey() {
 		return nil
