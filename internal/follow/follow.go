@@ -2,15 +2,13 @@ package follow
 
 import (
 	"context"
-	"math"
 	"sync"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/api/directoryapi"
-	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/internal/base/vatnet"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/vat/kernel"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -23,16 +21,9 @@ func (e *Final) Error() string { return e.Err.Error() }
 func (e *Final) Unwrap() error { return e.Err }
 
 // missing is a method that no object has. Vats answer it on arrival, whereas capability.Barrier waits in the mailbox.
-var missing = capnp.Method{InterfaceID: directoryapi.WatcherMethods(nil, nil)[0].InterfaceID, MethodID: math.MaxUint16}
+var missing = capnp.Method{InterfaceID: builtin.Watcher, MethodID: builtin.CycleOrdinal}
 
-var askLimit = capnp.Method{InterfaceID: capability.Serving.ID(), MethodID: capability.LimitMethod}
-
-// An object that is busy must not delay the stop of its caller's vat.
-func init() {
-	for _, m := range []capnp.Method{missing, capability.Barrier, capability.Withdraw, {InterfaceID: capability.LeftID}} {
-		stop.Declare(stop.Background, m.InterfaceID, m.MethodID)
-	}
-}
+var askLimit = capnp.Method{InterfaceID: builtin.Serving, MethodID: builtin.LimitMethod}
 
 // An OnStall decides whether to keep waiting for an object whose vat answers, but which has begun no call for the time of stalled.
 type OnStall func(ctx context.Context, object ref.Ref, stalled time.Duration) (keepsWaiting bool)

@@ -20,19 +20,3 @@ const (
 	// Background calls, such as long polls, don't delay the stop. A method that is declared Background is always served.
 	Background
 )
-
-type method struct {
-	interfaceID uint64
-	ordinal     uint16
-}
-
-// classes is written only during package initialization.
-var classes = map[method]Class{}
-
-// Declare sets the class of a method. Call it from init.
-func Declare(class Class, interfaceID uint64, ordinal uint16) {
-	classes[method{interfaceID, ordinal}] = class
-}
-
-// Declared returns the class of a method, which is Work by default.
-func Declared(interfaceID uint64, ordinal uint16) Class { return classes[method{interfaceID, ordinal}] }

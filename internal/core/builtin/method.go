@@ -47,9 +47,7 @@ func (m Method) Is(traits Trait) bool { return m.row().traits&traits != 0 }
 func (m Method) Class() stop.Class { return m.row().class }
 
 // IsRuntime reports whether the runtime calls m for its own purposes, which makes it Reserved.
-func (m Method) IsRuntime() bool {
-	return m.Is(Reserved) || stop.Declared(m.Interface, m.Ordinal) != stop.Work
-}
+func (m Method) IsRuntime() bool { return m.Is(Reserved) }
 
 // FollowsStreams reports whether a call of m is the program's, and so counts as the call after a stream.
 func (m Method) FollowsStreams() bool { return !IsInterface(m.Interface) && !m.IsRuntime() }

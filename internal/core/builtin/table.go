@@ -22,6 +22,9 @@ const (
 	Left    = 0xd3b1f6c2a87e4951
 )
 
+// LimitMethod is the ordinal of Serving.limit.
+const LimitMethod = 1
+
 // CycleOrdinal is the ordinal of the test for a cycle of promises. Each test has a random interface.
 const CycleOrdinal = 1<<16 - 1
 
@@ -60,7 +63,7 @@ var table = []row{
 	{Watched, 0, "Watched.untilBroken", stop.Background, Reserved | Passive | Allowed, Housekeeping, ""},
 
 	{Serving, 0, "Serving.check", stop.Work, Reserved | Passive | Allowed, Housekeeping, ""},
-	{Serving, 1, "Serving.limit", stop.Background, Reserved | Passive | Allowed, Housekeeping, ""},
+	{Serving, LimitMethod, "Serving.limit", stop.Background, Reserved | Passive | Allowed, Housekeeping, ""},
 	{Serving, 0xfff0, "Serving.cancelCheck", stop.Work, Reserved | Passive | Allowed, Housekeeping, ""},
 
 	// Schemas are large, and only tools ask for them.

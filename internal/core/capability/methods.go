@@ -11,6 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 )
 
 // A Method is a method of an object, with its IDs and names in the schema.
@@ -45,7 +46,7 @@ type Incoming interface {
 func DeclareClass(class stop.Class, methods []Method, names ...string) {
 	for _, name := range names {
 		m := methods[slices.IndexFunc(methods, func(m Method) bool { return m.MethodName == name })]
-		stop.Declare(class, m.InterfaceID, m.MethodID)
+		builtin.Declare(class, builtin.Method{Interface: m.InterfaceID, Ordinal: m.MethodID})
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/base/errcode"
 	"github.com/vatwork/vatwork/internal/base/vatnet"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -34,12 +35,12 @@ type inquiry struct {
 // Inquire asks the host what calls on d wait for, in a turn. WhyWaiting returns the answer. The caller must call EndInquiry
 // when w ends.
 func (e *Driver) Inquire(w Waiter, d graph.Destination) {
-	if _, isPromise := graph.End(d).(*graph.Reference); isPromise || e.Checked == 0 || e.inquiries[w] != nil {
+	if _, isPromise := graph.End(d).(*graph.Reference); isPromise || e.inquiries[w] != nil {
 		return // Nobody knows yet whom to ask.
 	}
 	x := new(inquiry)
 	e.Core.Begin(&x.LocalCall, x)
-	x.Method = rpc.Method{Interface: e.Checked}
+	x.Method = rpc.Method{Interface: builtin.Serving}
 	e.inquiries[w] = x
 	d.Put(&x.Call)
 }

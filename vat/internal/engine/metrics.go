@@ -7,6 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/core/capability/meter"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
@@ -19,7 +20,7 @@ import (
 
 // meterForCall returns the entry that counts sent calls of m, or nil. A health check that succeeds can look like a failed call.
 func (e *Engine) meterForCall(m *capnp.Method) *meter.Method {
-	if i := capability.BuiltinOf(m.InterfaceID); e.Meter == nil || i == capability.Watched || i == capability.Serving {
+	if i := m.InterfaceID; e.Meter == nil || i == builtin.Watched || i == builtin.Serving {
 		return nil
 	}
 	return e.Meter.Method(m)
@@ -140,7 +141,7 @@ type meteredMethod struct{ *Incoming }
 
 // counter returns the entry that counts m, whose method is id, or nil.
 func (m meteredMethod) counter(id *capnp.Method) *meter.Method {
-	if m.e.Meter == nil || capability.BuiltinOf(id.InterfaceID) == capability.Watched {
+	if m.e.Meter == nil || id.InterfaceID == builtin.Watched {
 		return nil
 	}
 	if d := m.direct(); d != nil && d.callback != nil || m.function().run != nil {

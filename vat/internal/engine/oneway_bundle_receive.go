@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/core/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -24,7 +23,7 @@ func (b *binding) TakesThin(m rpc.Method) bool {
 	if b.isForeign() || b.isPage || b.e.IsObserved() {
 		return false
 	}
-	return m == rpc.Deliver || capability.BuiltinOf(m.Interface) == capability.NotBuiltin && !m.IsRuntime()
+	return m == rpc.Deliver || m.FollowsStreams()
 }
 
 // TakeThin implements session.ThinHost.

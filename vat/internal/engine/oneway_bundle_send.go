@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/internal/core/capability"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
@@ -49,7 +49,7 @@ func (p *parcel) mayBeThin() bool {
 		return false
 	case !c.to.outbox.Load().takesBundles.Load() && !p.charge.Paid.IsOfGroup(), c.to.isReleased():
 		return false
-	case c.raw != nil, capability.BuiltinOf(c.method.InterfaceID) != capability.NotBuiltin:
+	case c.raw != nil, builtin.IsInterface(c.method.InterfaceID):
 		return false
 	case !c.options.IsOneWay && c.ctx.Done() != p.tally.withdrawn(): // A hook has added a cancellation to the detached context.
 		return false

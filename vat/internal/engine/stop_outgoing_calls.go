@@ -19,7 +19,7 @@ import (
 // on the goroutine that owns the call.
 type Outgoing struct{ c *Call }
 
-// Declared returns the class that the called method has in stop.Declare.
+// Declared returns the class that the called method has in package builtin.
 func (o Outgoing) Declared() stop.Class { return session.ClassOf(o.c.local.Method, nil) }
 
 // IsMessage reports whether the call is a one-way message or a stream item, which is accepted before it has run.

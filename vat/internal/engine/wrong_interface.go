@@ -9,7 +9,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/base/errcode"
-	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
 // explainMismatch returns err, the reason why m was refused. If the object doesn't have the interface of m, it adds the object's
@@ -21,7 +20,7 @@ func (m *Incoming) explainMismatch(err error) error {
 		return err
 	case b.e.Describe == nil: // The vat hides its interfaces.
 		return err
-	case wanted.IsRuntime(), capability.BuiltinOf(wanted.Interface) != capability.NotBuiltin: // Such probes expect the refusal.
+	case !wanted.FollowsStreams(): // Such probes expect the refusal.
 		return err
 	}
 	ids := b.Interfaces()

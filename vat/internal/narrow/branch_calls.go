@@ -6,7 +6,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/internal/base/vatnet"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -30,15 +29,6 @@ const (
 	closingMethod
 	exposeMethod
 )
-
-func init() {
-	for _, m := range []uint16{gateMethod, adoptMethod} { // A stop serves the calls that are pipelined on these.
-		stop.Declare(stop.Incidental, vatnet.Narrowing_TypeID, m)
-	}
-	for _, m := range []uint16{withdrawMethod, renewMethod, finishMethod, revokeParentMethod, closingMethod, exposeMethod} {
-		stop.Declare(stop.Background, vatnet.Narrowing_TypeID, m)
-	}
-}
 
 // dispatch runs a method for permits or branches.
 func (p *peer) dispatch(c *session.Call, params capnp.Struct) error {

@@ -8,8 +8,7 @@ import (
 // isResult reports whether m has the outcome of a call that a graceful stop would have waited for. The answers to probes and to the
 // runtime's own questions don't keep a closing connection open.
 func isResult(m *rpc.Message) bool {
-	return m.Kind == rpc.Return && m.Returns != rpc.Canceled && m.Method != rpc.Method{} &&
-		stop.Declared(m.Method.Interface, m.Method.Ordinal) != stop.Background
+	return m.Kind == rpc.Return && m.Returns != rpc.Canceled && m.Method != rpc.Method{} && m.Method.Class() != stop.Background
 }
 
 // Linger implements stop.Lingerer. It follows conn.close, so the loop no longer uses c.

@@ -4,12 +4,13 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/internal/base/stop"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 var programs, runtimes = rpc.Method{Interface: 0xc0ffee, Ordinal: 1}, rpc.Method{Interface: 0xc0ffee, Ordinal: 2}
 
-func init() { stop.Declare(stop.Background, runtimes.Interface, runtimes.Ordinal) }
+func init() { builtin.Declare(stop.Background, runtimes) }
 
 func TestIsResult(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -4,11 +4,11 @@ import (
 	"encoding/binary"
 	"iter"
 
-	"github.com/vatwork/vatwork/internal/core/capability"
+	"github.com/vatwork/vatwork/internal/core/builtin"
 )
 
 // Deliver is the method that carries a batch.
-var Deliver = Method{Interface: capability.Batch.ID()}
+var Deliver = Method{Interface: builtin.Batch}
 
 const (
 	HeaderBytes = 16 // the interface id in 8 bytes, the method id in 4, and the bytes of the segment in 4

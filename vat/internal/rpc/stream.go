@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/vat/internal/streams"
 )
@@ -67,9 +68,15 @@ func (c *CallContext) OrderedBy() uint32 {
 // Barrier is capability.Barrier. As a one-way message, it makes a pool finish its stream items before it begins later calls.
 var Barrier = Method{Interface: capability.Barrier.InterfaceID, Ordinal: capability.Barrier.MethodID}
 
+// Withdraw is capability.Withdraw.
+var Withdraw = Method{Interface: capability.Withdraw.InterfaceID, Ordinal: capability.Withdraw.MethodID}
+
+// Unsubscribe ends the subscriptions that were made with the same Message.Route. It waits in the mailbox behind them.
+var Unsubscribe = Method{Interface: builtin.Left}
+
 // AskStreaming is the method vatnet.Described.isStreaming. It succeeds if the method in its context is declared "-> stream": see
 // AboutMethod.
-var AskStreaming = Method{Interface: capability.Described.ID(), Ordinal: 2}
+var AskStreaming = Method{Interface: builtin.Described, Ordinal: 2}
 
 const (
 	methodKey    = "vatwork-method"

@@ -43,7 +43,7 @@ func (v *Core) countProxied(why ProxyReason, latest Proxied) {
 }
 
 // isOfProgram reports whether call is neither a marker nor a watch.
-func (v *Core) isOfProgram(call *Call) bool { return !call.isProbe() && !v.isWatch(call) }
+func (v *Core) isOfProgram(call *Call) bool { return !call.isProbe() && !call.isWatch() }
 
 // CountProxied counts call if it comes from one peer, and dest leads to another one. A call counts once.
 func (v *Core) CountProxied(call *Call, dest graph.Destination, why ProxyReason) {

@@ -17,7 +17,7 @@ type crossing struct {
 	call       Call // continues behind the membrane
 	isCallback bool
 	isListed   bool  // in Membrane.calls, which holds the membrane
-	isWatching bool  // the call is of Config.Watched, and its object is in this vat
+	isWatching bool  // the call is of builtin.Watched, and its object is in this vat
 	isAwaited  bool  // Membrane.Calls yields it
 	cause      error // of cut; nil before
 
@@ -60,7 +60,7 @@ func (m *Membrane) cross(call *Call, dest graph.Destination, isCallback bool) {
 	outer.enter()
 	defer outer.Release()
 	c := m.begin(outer, isCallback)
-	c.share, c.isWatching = share, m.vat.isWatch(call) && HostOf(Behind(dest, nil)) == nil
+	c.share, c.isWatching = share, call.isWatch() && HostOf(Behind(dest, nil)) == nil
 	if m.Clock != nil && !isCallback && !isBackground(call.Method) {
 		c.isAwaited, c.began = true, m.now()
 	}

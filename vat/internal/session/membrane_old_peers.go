@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -147,4 +148,6 @@ func (s *Session) lossOf(err error) *rpc.Exception {
 func (s *Session) reportsOrphans() bool { return s.relation == Member || s.vat.isMember(s) }
 
 // cancelCheck returns the method of the health check that follows a Finish. Unlike other calls, it doesn't wait for a promise.
-func (v *Core) cancelCheck() rpc.Method { return rpc.Method{Interface: v.cfg.Checked, Ordinal: 0xfff0} }
+func (v *Core) cancelCheck() rpc.Method {
+	return rpc.Method{Interface: builtin.Serving, Ordinal: 0xfff0}
+}

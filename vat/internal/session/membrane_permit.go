@@ -3,6 +3,7 @@ package session
 import (
 	"time"
 
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -42,7 +43,7 @@ func (m *Membrane) permit(call *Call, isCallback bool) *rpc.CallContext {
 	switch {
 	case isCallback:
 		return c.WithPermits(m.others(c.Permits()))
-	case !m.vat.beginsMethod(call):
+	case call.Method.Is(builtin.Passive):
 		return c
 	case m.permitted != nil && m.unpermitted == c:
 		return m.permitted
@@ -66,11 +67,6 @@ func (m *Membrane) others(p *rpc.Permit) (rest *rpc.Permit) {
 		}
 	}
 	return rest
-}
-
-// beginsMethod reports whether call does more than to watch, probe or check its object.
-func (v *Core) beginsMethod(call *Call) bool {
-	return !v.isWatch(call) && !call.isProbe() && call.Method.Interface != v.cfg.Checked
 }
 
 // TakesPermits reports whether the peer keeps to permits.

@@ -3,6 +3,7 @@ package session
 import (
 	"testing"
 
+	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -13,10 +14,9 @@ func TestEndedWatchesAreForgotten(t *testing.T) {
 		"canceled": func(r *Response) { r.Cancel(errCanceled) },
 	} {
 		b := newTestbed()
-		b.v.cfg.Watched = 1
 		for range 1000 {
 			call := b.call()
-			call.Method = rpc.Method{Interface: b.v.cfg.Watched}
+			call.Method = rpc.Method{Interface: builtin.Watched}
 			b.object.Put(call)
 		}
 		for _, call := range b.calls[1:] {

@@ -131,7 +131,7 @@ func (r bundleReceiver) TakeThin(a session.ThinAnswer, x *rpc.Short, _ *rpc.Call
 func newBundleReceiver(t *testing.T) *bundleReceiver {
 	r := &bundleReceiver{t: t}
 	r.core = session.New(session.Config{
-		ID: "vat", Batched: rpc.Deliver.Interface, Limits: session.Limits{Capabilities: 1, Imports: 3, Answers: 4},
+		ID: "vat", Limits: session.Limits{Capabilities: 1, Imports: 3, Answers: 4},
 		NewNonce: func() rpc.Nonce { return rpc.Nonce{1} }, Bootstrap: func(rpc.VatID) graph.Destination { return r.core.NewObject(r) },
 	})
 	r.core.Turn(func() {
