@@ -79,6 +79,7 @@ func TestSeveralCallsInRetryWithKey(t *testing.T) {
 			}
 			return err
 		}))
+		time.Sleep(time.Second) // until the database works again
 		d.wantCents("a", 1)
 		d.wantCents("b", 1)
 	}, "shared")
