@@ -171,17 +171,17 @@ func TestOutsidersKeyKeepsWrites(t *testing.T) {
 		"panic":              {false, func(context.Context, *booth) error { panic("oops") }},
 		"deadline":           {false, func(ctx context.Context, _ *booth) error { <-ctx.Done(); return ctx.Err() }},
 		"disconnected":       {false, func(context.Context, *booth) error { return capnp.Disconnected("the bank is gone") }},
-		"tail": {false, func(ctx context.Context, _ *booth) error {
-			plain := chat.NewRoom(&booth{v: &venue{runs: map[string]int{}, say: func(context.Context, *booth, string) (uint32, error) { return 7, nil }}})
-			defer plain.Release()
-			_, err := plain.Say(vat.Tail(ctx), "")
-			return err
-		}},
+		"tail":               {false, nil},
 	}
 	atBothVenues(t, ServeOptions{}, func(v *venue) {
 		v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
 			if err := b.count(ctx); err != nil {
 				return 0, err
+			}
+			if text == "tail" {
+				plain := chat.NewRoom(&booth{v: &venue{runs: map[string]int{}, say: func(context.Context, *booth, string) (uint32, error) { return 7, nil }}})
+				defer plain.Release()
+				return plain.Say(vat.Tail(ctx), "")
 			}
 			return 1, scripts[text].run(ctx, b)
 		}

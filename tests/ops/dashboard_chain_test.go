@@ -268,7 +268,7 @@ func TestDashboardHasNoEmptyDiagram(t *testing.T) {
 		check(t, call(idle.serveAs(t, sim, "plain", carol, bob), "", time.Minute))
 		target, err := vatwork.Lookup[greeting.Greeter](t.Context(), bob, "plain")
 		check(t, err)
-		forward := program(func(ctx context.Context, text string) error { _, err := target.Greet(vat.Tail(ctx), text); return err })
+		forward := program(func(ctx context.Context, _ string) error { return greetInTail(ctx, target) })
 		x := forward.serveAs(t, sim, "actor", bob, s.alice)
 		for range 3 * handoffs.MaxOwn {
 			check(t, call(x, "", time.Minute))

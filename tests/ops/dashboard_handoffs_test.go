@@ -7,11 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"capnproto.org/go/capnp/v3"
+
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/game/gameapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A spectated is a match that passes each spectator to a function.
@@ -166,7 +169,7 @@ func TestDashboardExplainsProxiedResults(t *testing.T) {
 		check(t, call(idle.serveAs(t, sim, "plain", host, hub), "", time.Minute))
 		target, err := vatwork.Lookup[greeting.Greeter](t.Context(), hub, "plain")
 		check(t, err)
-		forward := program(func(ctx context.Context, text string) error { _, err := target.Greet(vat.Tail(ctx), text); return err })
+		forward := program(func(ctx context.Context, _ string) error { return greetInTail(ctx, target) })
 		x := forward.serveAs(t, sim, "actor", hub, caller)
 		for range 3 {
 			check(t, call(x, "", time.Minute))
@@ -201,4 +204,10 @@ func TestDashboardShowsOutcomeWithoutRecipient(t *testing.T) {
 			})
 		})
 	}
+}
+
+// greetInTail makes a tail call of Greet for a method that ignores the greeting, and returns "" itself.
+func greetInTail(ctx context.Context, g greeting.Greeter) error {
+	method := greeting.GreeterMethods(nil, nil)[0].Method
+	return ref.Run(ref.Begin(vat.Tail(ctx), g.Ref, &method, capnp.ObjectSize{}, 0))
 }

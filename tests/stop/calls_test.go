@@ -231,7 +231,7 @@ func TestNotRun(t *testing.T) {
 		if err != nil {
 			s.Fatal(err)
 		}
-		s.serve(middle, "tail", 0, func(ctx context.Context) error { return calling(target)(vat.Tail(ctx)) })
+		s.serve(middle, "tail", 0, func(ctx context.Context) error { return greetInTail(ctx, target) })
 		relayed, relay := vat.NewRelay[greeting.Greeter](middle.Vat())
 		relay.Connect(vat.ToClient(middle.Vat(), target))
 		refused := map[string]func(context.Context) error{"node": s.plain(front, "job"), "client": s.plain(s.Dial("client"), "job"), "relay": calling(relayed)}

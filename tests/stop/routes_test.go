@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 type call = func(context.Context) error
@@ -173,7 +174,7 @@ var senderRoutes = map[string]route{
 	},
 	"Tail": func(_ stopTest, _, two *vatwork.Node) call {
 		g := find(two)
-		return func(ctx context.Context) error { return calling(g)(vat.Tail(ctx)) }
+		return func(ctx context.Context) error { return greetInTail(ctx, g) }
 	},
 	"Start": func(s stopTest, _, two *vatwork.Node) call {
 		next := s.found(two, "stock")
@@ -244,4 +245,10 @@ func stopWithCallback(t *testing.T, back route, configure func(*vatwork.Config))
 			s.Errorf("the order = %v", err)
 		}
 	})
+}
+
+// greetInTail makes a tail call of Greet for a method that ignores the greeting, and returns "" itself.
+func greetInTail(ctx context.Context, g greeting.Greeter) error {
+	method := greeting.GreeterMethods(nil, nil)[0].Method
+	return ref.Run(ref.Begin(vat.Tail(ctx), g.Ref, &method, capnp.ObjectSize{}, 0))
 }
