@@ -12,6 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -40,7 +41,7 @@ type unreceivedSet struct {
 // add makes u pending, unless it is over. sender may be nil. The program can ask for the error as long as it refers to holder.
 func (u *unreceived) add[T any](method *capnp.Method, err error, sender *Incoming, holder *T) {
 	e, all := u.e, &u.e.unreceived
-	if e.Closed().Err() != nil || e.IsDraining() && errors.Is(err, rpc.ErrClosed) && !errors.Is(err, errcode.Code(rpc.NotRun)) {
+	if e.Closed().Err() != nil || u.isDuringStop() && errors.Is(err, rpc.ErrClosed) && !errors.Is(err, errcode.Code(rpc.NotRun)) {
 		return // The stop has ended a subscription, or reports the work that it has cut off.
 	}
 	all.mu.Lock()
@@ -57,6 +58,8 @@ func (u *unreceived) add[T any](method *capnp.Method, err error, sender *Incomin
 	}
 	runtime.AddCleanup(holder, (*unreceived).collected, u)
 }
+
+func (u *unreceived) isDuringStop() bool { return u.e.Core.Drain.Phase() != stop.Serving }
 
 // collected is called by the garbage collector, outside of the synctest bubble that the vat may run in.
 func (u *unreceived) collected() {
@@ -76,7 +79,7 @@ func (u *unreceived) end(isDeadLetter bool) {
 		u.unwatch()
 	}
 	isDeadLetter = isDeadLetter && isPending
-	if isDeadLetter && u.e.IsDraining() && !errors.Is(u.err, context.Canceled) { // A stop doesn't answer for the program's cancellations.
+	if isDeadLetter && u.isDuringStop() && !errors.Is(u.err, context.Canceled) { // A stop doesn't answer for the program's cancellations.
 		all.lost, all.example = all.lost+1, u.err
 	}
 	all.mu.Unlock()
