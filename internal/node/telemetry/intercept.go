@@ -23,7 +23,12 @@ import (
 // these calls: an interceptor that requires a tenant would disable the directory of names.
 func IsInternal(m capnp.Method) bool { return internalInterfaces[m.InterfaceID] }
 
-var internalInterfaces = map[uint64]bool{vatnet.Serving_TypeID: true, vatnet.Narrowing_TypeID: true, storeapi.WakeMethod.InterfaceID: true}
+// rivalID is the interface Rival of saved/internal/rivals, which this package can't import.
+const rivalID = 0x9de03665dfff9ef4
+
+var internalInterfaces = map[uint64]bool{
+	vatnet.Serving_TypeID: true, vatnet.Narrowing_TypeID: true, storeapi.WakeMethod.InterfaceID: true, rivalID: true,
+}
 
 func init() {
 	for _, m := range slices.Concat(control.ControlMethods(nil, nil), control.TracerMethods(nil, nil), control.FileMethods(nil, nil),
