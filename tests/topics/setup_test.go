@@ -139,6 +139,7 @@ func (s *scene) subscribe(before func(context.Context, uint32) error) *reader {
 		x := ticker.NewSubscriber(r)
 		s.Cleanup(x.Release)
 		r.cancel, r.wait = cancel, vat.Start(ctx, func(ctx context.Context) error { return prices.Subscribe(ctx, x) })
+		go r.wait() // Otherwise the end of a subscription that a test ignores would be a dead letter.
 		if s.place != "local" {
 			r.vanish = func() { _ = kernel.Of(s.from.Vat()).Abort() }
 		}
