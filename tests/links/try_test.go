@@ -166,8 +166,14 @@ func TestStalledSendSaysHowLong(t *testing.T) {
 		j, result := alice.pick(carol), make(chan error, 1)
 		w.cut(alice, carol)
 		sender := must(vat.Spawn[Job](alice.Vat(), JobMethods, func() JobServer { return flooder{result: result} }))
-		waited := timed(func() { must(0, sender.CallBack(w.ctx, 1100, j)) }).Round(time.Second)
-		if err := <-result; err == nil || !strings.HasSuffix(err.Error(), fmt.Sprint(" for ", waited)) || waited > 21*time.Second {
+		called := make(chan error, 1)
+		go func() { called <- sender.CallBack(w.ctx, 1100, j) }()
+		var err error
+		waited := timed(func() { err = <-result }).Round(time.Second)
+		if <-called == nil {
+			t.Error("the call has succeeded without its messages")
+		}
+		if err == nil || !strings.HasSuffix(err.Error(), fmt.Sprint(" for ", waited)) || waited > 21*time.Second {
 			t.Errorf("after %v, the error is %v", waited, err)
 		}
 	})

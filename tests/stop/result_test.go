@@ -85,14 +85,19 @@ func TestHungDatabaseKeepsDeadline(t *testing.T) {
 	})
 }
 
-// TestAbortDuringStop closes the vat while its node waits for a call.
+// TestAbortDuringStop aborts the vat while its node waits for a call.
 func TestAbortDuringStop(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
 		one, front := s.Start("one"), s.Start("front")
 		s.serve(one, "slow", 5*time.Second, nil)
 		done := s.begin(s.found(front, "slow"))
 		closed := s.begin(func(context.Context) error { return one.Close() })
-		s.closeWithin(time.Second, one.Vat())
+		canceled, cancel := context.WithCancel(s.Context())
+		cancel()
+		began := time.Now()
+		if _ = one.Vat().Shutdown(canceled); time.Since(began) > time.Second {
+			s.Errorf("Shutdown has taken %v", time.Since(began))
+		}
 		if closeErr, callErr := <-closed, <-done; !errors.Is(closeErr, context.Canceled) || callErr == nil {
 			s.Errorf("Close() = %v, and the call = %v; want both to fail", closeErr, callErr)
 		}

@@ -99,6 +99,27 @@ func TestActorGetsMessageAfterItsCall(t *testing.T) {
 	})
 }
 
+// The same holds for an actor that passes itself in a timer.
+func TestActorGetsMessageAfterItsTimer(t *testing.T) {
+	simulateFile(t, plainFile, func(w *world) {
+		for _, x := range w.feeders(sendDone) {
+			var actor twoparty.Upload
+			joined := make(chan error, 1)
+			actor = fixture.Must(vat.SpawnActor[twoparty.Upload](w.Node("front").Vat(), twoparty.AliasMethods,
+				func(_ context.Context, self vat.Actor) (twoparty.UploadServer, error) {
+					_, err := self.After(time.Second, func(ctx context.Context) {
+						ctx, cancel := context.WithTimeout(ctx, time.Second)
+						defer cancel()
+						joined <- x.Feed(ctx, actor)
+					})
+					return writer{file: &w.file}, err
+				}))
+			fixture.Check(w.T, <-joined)
+			w.wantFile(0, 1)
+		}
+	})
+}
+
 func TestWarningNamesUntakenItems(t *testing.T) {
 	simulateFile(t, plainFile, func(w *world) {
 		log := new(fixture.Log)

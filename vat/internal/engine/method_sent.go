@@ -124,12 +124,23 @@ func (m *Incoming) askIfFree(r *Ref) <-chan bool {
 	return answer
 }
 
-// takesMessages reports whether the object is idle, or runs a message or a stream item that waits for no call. A web page
-// doesn't say what its handlers wait for.
+// takesMessages reports whether the object is idle, or runs a message or a stream item that waits for no call. A constructor, a
+// Shutdown method, a timer and a web page's handler may be waiting for the call that has sent the messages, so they count as busy.
 func (o *object) takesMessages() bool {
-	m := o.holder()
-	if m == nil || o.isPage {
-		return !o.isPage
+	if o.isPage || o.Holdup() != "" {
+		return false
+	}
+	work := o.box.Current()
+	m := callOf(work)
+	if m == nil {
+		switch work.(type) {
+		case nil, *Message, *series:
+			return true
+		}
+		return false
+	}
+	if m.wentOn.Load() {
+		return true
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -165,11 +165,11 @@ func (a Active) logArgs() []any {
 	if f := a.Function(); f != "" {
 		args = append(args, "function", f)
 	}
-	if isStreaming(a.m.call) && a.m.call.Method.FollowsStreams() {
-		args = append(args, "hint", "a call returns only after the items and messages that its method sends to its parameters, so take them during the call")
-	}
 	if id := a.TraceID(); id != "" {
 		args = append(args, "trace", id)
+	}
+	if isStreaming(a.m.call) && a.m.call.Method.FollowsStreams() {
+		args = append(args, "hint", "a call returns only after the items and messages that its method sends to its parameters, so take them during the call")
 	}
 	return args
 }

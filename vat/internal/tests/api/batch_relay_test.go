@@ -273,7 +273,7 @@ func TestItemsOfBatchContinueTheirStream(t *testing.T) {
 }
 
 // TestCallRacesWithCancellation cancels a stream, and makes a call before the canceled item has returned. That call must fail
-// with context.Canceled, and the next one must succeed.
+// with context.Canceled, and the one after WaitStreaming must succeed.
 func TestCallRacesWithCancellation(t *testing.T) {
 	onRelayedStream(t, func(s *relayedStream) {
 		ctx, cancel := context.WithCancel(s.Context())
@@ -286,6 +286,9 @@ func TestCallRacesWithCancellation(t *testing.T) {
 			synctest.Wait()
 			call.Go(func() {
 				s.wantEnd(context.Canceled)
+				if err := files.Sink(s.x).WaitStreaming(s.Context()); !errors.Is(err, context.Canceled) {
+					s.Errorf("WaitStreaming() = %v", err)
+				}
 				s.wantEnd(nil)
 			})
 			synctest.Wait()
