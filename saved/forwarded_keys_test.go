@@ -35,12 +35,19 @@ func (v *venue) forwardWith(pass func(context.Context) context.Context) {
 	}
 }
 
+// errReusedInside stands for vat.KeyReused of a call that a method has made. The method's caller gets the text without the code.
+var errReusedInside = errors.New("a nested call has reused its key")
+
 // wantVia makes a call with a key along a route of booths.
 func (v *venue) wantVia(key, route string, want uint32, code error) {
 	v.Helper()
 	first, rest, _ := strings.Cut(route, " ")
 	got, err := boothAt(v.door, first).Say(v.keyed(key), rest)
-	if got != want || !errors.Is(err, code) || code == vat.KeyReused && !strings.Contains(err.Error(), "its own key") {
+	isRight := errors.Is(err, code)
+	if code == vat.KeyReused || code == errReusedInside {
+		isRight = err != nil && strings.Contains(err.Error(), "its own key") && errors.Is(err, vat.KeyReused) == (code == vat.KeyReused)
+	}
+	if got != want || !isRight {
 		v.Errorf("%s via %s: got %d, %v, want %d, %v", key, route, got, err, want, code)
 	}
 }
@@ -48,15 +55,15 @@ func (v *venue) wantVia(key, route string, want uint32, code error) {
 // TestKeyFromAnotherObject bills customers with one key, which they pass on to one ledger. Only the first gets the outcome.
 func TestKeyFromAnotherObject(t *testing.T) {
 	longtests.Extra(t)
-	run := func(pass func(context.Context) context.Context) func(*venue) {
+	run := func(pass func(context.Context) context.Context, reused error) func(*venue) {
 		return func(v *venue) {
 			v.forwardWith(pass)
 			for _, other := range []string{"bob", "carol"} {
 				v.wantVia("January", "ann ledger", 1, nil)
-				v.wantVia("January", other+" ledger", 0, vat.KeyReused)
+				v.wantVia("January", other+" ledger", 0, reused)
 				v.wantVia("January", "ledger", 1, nil)
 				v.wantVia("February", "ann bank", 0, cardDeclined)
-				v.wantVia("February", other+" bank", 0, vat.KeyReused)
+				v.wantVia("February", other+" bank", 0, reused)
 				v.wantVia("March", "ledger", 2, nil) // like a record of an earlier release
 				v.wantVia("March", other+" ledger", 2, nil)
 				v.sim.Restart("host")
@@ -64,15 +71,15 @@ func TestKeyFromAnotherObject(t *testing.T) {
 			}
 		}
 	}
-	t.Run("tail call", func(t *testing.T) { atVenue(t, ServeOptions{}, run(vat.Tail)) })
-	t.Run("intercepted", func(t *testing.T) { atVenue(t, ServeOptions{}, run(vat.Tail), intercept) })
+	t.Run("tail call", func(t *testing.T) { atVenue(t, ServeOptions{}, run(vat.Tail, vat.KeyReused)) })
+	t.Run("intercepted", func(t *testing.T) { atVenue(t, ServeOptions{}, run(vat.Tail, vat.KeyReused), intercept) })
 	t.Run("copied metadata", func(t *testing.T) {
 		atVenue(t, ServeOptions{}, run(func(ctx context.Context) context.Context {
 			for key, value := range vat.Metadata(ctx) {
 				ctx = vat.WithMetadata(ctx, key, value)
 			}
 			return ctx
-		}))
+		}, errReusedInside))
 	})
 }
 

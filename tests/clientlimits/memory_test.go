@@ -30,13 +30,16 @@ func TestFullMemoryKeepsSessions(t *testing.T) {
 			}
 			return err
 		},
-		"answers": func(t *testing.T, x Box) error {
-			var last Box
+		"answers": func(t *testing.T, x Box) (err error) {
+			var all []Box
 			for range n {
-				last = x.Make(t.Context(), 1000, nil)
-				t.Cleanup(last.Release)
+				all = append(all, x.Make(t.Context(), 1000, nil))
+				t.Cleanup(all[len(all)-1].Release)
 			}
-			return last.Resolve(t.Context())
+			for _, made := range all {
+				err = made.Resolve(t.Context())
+			}
+			return err
 		},
 	} {
 		for _, peer := range []string{"member", "client"} {
