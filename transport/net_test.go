@@ -37,7 +37,8 @@ func TestConnBothWays(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, alice, bob Network) {
 		a, b := connect(t, alice, bob)
 		ofA, ofB := b.Peer(), a.Peer()
-		if ofA.clock, ofB.clock = 0, 0; a.Local() != ofA || b.Local() != ofB {
+		ofA.clock, ofB.clock, ofA.log, ofB.log = 0, 0, a.Local().log, b.Local().log
+		if a.Local() != ofA || b.Local() != ofB {
 			t.Errorf("hellos: %+v, %+v; %+v, %+v", a.Local(), b.Peer(), b.Local(), a.Peer())
 		}
 		if a.Local().ID != alice.LocalID() || a.Peer().ID != bob.LocalID() {

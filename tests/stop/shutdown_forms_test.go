@@ -11,8 +11,11 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/files"
+	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -210,6 +213,38 @@ func TestCanceledShutdownAborts(t *testing.T) {
 		}
 		if err := v.Close(); err != nil || time.Since(began) > 0 {
 			t.Errorf("Close() = %v after %v, want nil at once", err, time.Since(began))
+		}
+	})
+}
+
+// A streamingCloser sends items in its Shutdown method, and doesn't wait for them.
+type streamingCloser struct {
+	funcActor
+	to files.Sink
+}
+
+func (c streamingCloser) Shutdown(ctx context.Context) (err error) {
+	for n := 0; n < 10 && err == nil; n++ {
+		err = c.to.Write(ctx, nil)
+	}
+	return err
+}
+
+func TestShutdownReturnCancelsNoItems(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		var written atomic.Int32
+		s.must(vatwork.Publish(s.Context(), s.Start("sink"), "sink", files.SinkFunc(func(ctx context.Context, _ []byte) error {
+			if time.Sleep(100 * time.Millisecond); ctx.Err() == nil {
+				written.Add(1)
+			}
+			return ctx.Err()
+		})))
+		one := s.Start("one")
+		to := fixture.Must(vatwork.Lookup[files.Sink](s.Context(), one, "sink"))
+		fixture.Must(vat.Spawn[ticker.Subscriber](one.Vat(), ticker.SubscriberMethods,
+			func() ticker.SubscriberServer { return streamingCloser{to: to} }, vat.KeepAlive()))
+		if s.must(one.Close()); written.Load() != 10 {
+			s.Errorf("%d of 10 items have run", written.Load())
 		}
 	})
 }
