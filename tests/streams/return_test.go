@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/tests/twoparty"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // This file is about calls whose methods send items or messages to their parameters, and return at once.
