@@ -29,6 +29,7 @@ func (x Rival) Contest(ctx context.Context, kind string, lastOwner string) (verd
 	p := c.Params()
 	p.SetText(0, kind)
 	p.SetText(1, lastOwner)
+	c.ReturnsNumber(2)
 	r := c.Wait()
 	defer c.End()
 	return Verdict(r.Uint16(0)), r.Err()
