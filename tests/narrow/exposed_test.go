@@ -69,7 +69,7 @@ func (b *bare) offerOf(ctx context.Context, host *bare) api.Receiver {
 	return x
 }
 
-// TestCallAtPeerWithoutPermits has a call that waits at carol for 30 seconds. Bob checks it, and sends it to her, or to dave.
+// TestCallAtPeerWithoutPermits checks that Revoke fails while a peer that takes no permits may still start a queued call.
 func TestCallAtPeerWithoutPermits(t *testing.T) {
 	const older = transport.AllFeatures &^ (1 << vatnet.Feature_permits)
 	for name, tt := range map[string]struct {

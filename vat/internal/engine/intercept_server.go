@@ -42,7 +42,7 @@ var (
 	errNextPanicked = errcode.With(errors.New("the method panicked"), errcode.Panicked)
 )
 
-// Wrap returns a handler that runs inner, the code of the method m, inside around.
+// Wrap returns a handler for method m that runs inner through the interceptor around.
 func (around AroundMethod) Wrap(m capnp.Method, inner capability.Handler) capability.Handler {
 	return capability.HandlerFunc(func(ctx context.Context, call capability.Incoming) (err error) {
 		c := &Served{ctx: ctx, call: call, inner: inner}
