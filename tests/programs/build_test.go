@@ -18,7 +18,9 @@ import (
 )
 
 // playerFiles are compiled with the other commit, so they may use only the API that the compared releases have.
-var playerFiles = []string{"programs.capnp", "plan_test.go", "world_test.go", "jobs_test.go", "features_test.go", "visitor_test.go"}
+var playerFiles = []string{
+	"programs.capnp", "plan_test.go", "world_test.go", "jobs_test.go", "features_test.go", "habits_test.go", "visitor_test.go",
+}
 
 // A build plays plans with one version of Vatwork. Its results are cached, since a release's are needed again and again.
 type build struct {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/vat/kernel"
 )
 
 // A visitor is a client whose subscription runs in a goroutine of the ticker, and not in a call. It leaves between two bursts.
@@ -49,7 +48,8 @@ func (w *world) visit() {
 	w.add("visitor.late", 0)
 	time.Sleep(5 * time.Second)
 	if w.Visitor == "disconnects" {
-		_ = kernel.Of(client.Vat()).Abort()
+		cancel()
+		_ = client.Vat().Shutdown(ctx) // aborts
 	} else {
 		(<-l.leave)()
 		time.AfterFunc(2*time.Second, func() { v.hasLeft.Store(true) })
