@@ -84,7 +84,7 @@
 //   - A recipient of the reference can't wait for items that have called [Go] or [Tail]. If another call on the object begins
 //     while they run, the stream fails. So call WaitStreaming before you pass such a reference on.
 //   - A call returns after the items and one-way messages that its method has sent to its parameters, and carries their error.
-//     If a parameter's object is busy with a call, as when an actor has passed itself, messages only have to arrive.
+//     If a parameter's object is a web page, or is busy with a call, as when an actor has passed itself, messages only have to arrive.
 //   - If a reconnecting reference fails over during a stream, its later calls wait until the former host has answered the items, or is
 //     lost. After a power loss, that takes two or three seconds longer than for other references, and on a client until its connection
 //     times out.

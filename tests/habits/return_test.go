@@ -259,7 +259,7 @@ func TestCloseCountsUnreceived(t *testing.T) {
 			}
 			vat.Start(context.Background(), func(ctx context.Context) error { _, err := desk.Ask(ctx, ""); return err })
 			if err := client.Close(); failure != nil {
-				fixture.WantError(t, err, "5 calls have failed")
+				fixture.WantError(t, err, "5 calls or streams have failed")
 			} else {
 				fixture.Check(t, err)
 			}

@@ -237,7 +237,7 @@ func TestStopReportsUnreportedFailure(t *testing.T) {
 		kept, reported := w.open(w.front), w.open(w.front)
 		fixture.Check(w.T, errors.Join(kept.Write(ctx, 0), reported.Write(ctx, 0)))
 		w.wantFull("Done", errorOfDone(ctx, reported))
-		fixture.Check(w.T, w.front.Close())
+		fixture.WantError(w.T, w.front.Close(), diskFull)
 		if n := w.front.Vat().DeadLetters(); n != 1 {
 			w.Errorf("there are %d dead letters after the stop, want 1", n)
 		}

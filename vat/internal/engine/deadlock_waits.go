@@ -121,6 +121,9 @@ func (p place) forProbe() (at deadlock.Place) {
 
 func (c SentCall) trace() trace {
 	t := trace{what: c.method.String(), contexts: []context.Context{c.ctx}}
+	if !c.isDirect && c.phase == kept { // Its context has ended, and the call goes on.
+		t.contexts = nil
+	}
 	if d := c.direct(); d != nil {
 		if d.state.Load() == pending {
 			t.at = &d.Incoming

@@ -236,8 +236,3 @@ func (c SentCall) followMethod() {
 		}
 	}()
 }
-
-// isCanceled reports whether the context of c has ended for another reason than the return of its method.
-func (c *Call) isCanceled() bool {
-	return c.ctx.Err() != nil && context.Cause(c.ctx) != ErrReturned && !c.sentWith.mayOutlast(c.ctx)
-}

@@ -14,12 +14,13 @@ import (
 	"github.com/vatwork/vatwork/internal/base/errcode"
 	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/streams"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// An unreceived is a failure that the program hasn't asked for: that of a call whose references are unused, or of Start's function.
-// It becomes a dead letter when its method has returned nil, when the garbage collector finds that nobody can ask any more, or when
-// the vat stops.
+// An unreceived is a failure that the program hasn't asked for: that of a call whose references are unused, of Start's function,
+// or of a stream item. It becomes a dead letter when nobody can ask any more, or when the vat stops. For the first two, that is
+// when their method has returned nil, or when the garbage collector finds them unreachable.
 type unreceived struct {
 	// Engine.unreceived guards these:
 	method  *capnp.Method
@@ -27,7 +28,8 @@ type unreceived struct {
 	unwatch func() bool // stops waiting for the method; may be nil
 	isOver  bool        // received or reported
 
-	e *Engine
+	e      *Engine
+	isItem bool
 }
 
 // unreceivedSet has the pending failures of a vat.
@@ -40,24 +42,61 @@ type unreceivedSet struct {
 
 // add makes u pending, unless it is over. sender may be nil. The program can ask for the error as long as it refers to holder.
 func (u *unreceived) add[T any](method *capnp.Method, err error, sender *Incoming, holder *T) {
-	e, all := u.e, &u.e.unreceived
-	if e.Closed().Err() != nil || u.isDuringStop() && errors.Is(err, rpc.ErrClosed) && !errors.Is(err, errcode.Code(rpc.NotRun)) {
-		return // The stop has ended a subscription, or reports the work that it has cut off.
+	if u.begin(method, err, sender) {
+		runtime.AddCleanup(holder, (*unreceived).collected, u)
 	}
+}
+
+// begin is add without a holder. It reports whether u is pending.
+func (u *unreceived) begin(method *capnp.Method, err error, sender *Incoming) bool {
+	e, all := u.e, &u.e.unreceived
+	isCutOff := e.Closed().Err() != nil || u.isDuringStop() && errors.Is(err, rpc.ErrClosed) && !errors.Is(err, errcode.Code(rpc.NotRun))
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if u.isOver {
-		return
+	if u.isOver || isCutOff && !u.isItem { // The stop has ended a subscription, or reports the work that it has cut off.
+		return false
 	}
 	if all.pending == nil {
 		all.pending = map[*unreceived]struct{}{}
 	}
 	u.method, u.err, all.pending[u] = method, err, struct{}{}
 	if sender != nil {
-		u.unwatch = context.AfterFunc(sender, func() { u.end(!sender.hasFailed()) }) // After a failure, the method's caller knows.
+		u.unwatch = context.AfterFunc(sender, func() {
+			if hasFailed := sender.hasFailed(); hasFailed || !u.isItem { // After a failure, the method's caller knows.
+				u.end(!hasFailed)
+			}
+		})
 	}
-	runtime.AddCleanup(holder, (*unreceived).collected, u)
+	return true
 }
+
+// A lostItem is the streams.Loss of a stream item. It doesn't refer to the item's reference, which would never be collected.
+type lostItem struct {
+	unreceived
+	sender *Incoming // until Begin; may be nil
+	done   <-chan struct{}
+}
+
+// newLostItem returns the record for a stream item that has failed with err, or nil if the caller of its method knows.
+func (c *Call) newLostItem(err error) streams.Loss {
+	x := &lostItem{unreceived: unreceived{e: c.e, method: c.method, err: err, isItem: true}}
+	if c.ctx.Err() == nil {
+		return x
+	}
+	x.done, x.sender = c.ctx.Done(), c.sentWith.sender()
+	if x.sender != nil && x.sender.Err() != nil && x.sender.hasFailed() {
+		return nil
+	}
+	return x
+}
+
+func (x *lostItem) Begin() {
+	x.begin(x.method, x.err, x.sender)
+	x.sender = nil
+}
+
+func (x *lostItem) End(isDeadLetter bool) { x.end(isDeadLetter) }
+func (x *lostItem) Done() <-chan struct{} { return x.done }
 
 func (u *unreceived) isDuringStop() bool { return u.e.Core.Drain.Phase() != stop.Serving }
 
@@ -79,7 +118,8 @@ func (u *unreceived) end(isDeadLetter bool) {
 		u.unwatch()
 	}
 	isDeadLetter = isDeadLetter && isPending
-	if isDeadLetter && u.isDuringStop() && !errors.Is(u.err, context.Canceled) { // A stop doesn't answer for the program's cancellations.
+	// A stop doesn't answer for the calls that the program has canceled. Items were accepted with a nil error, so it does for those.
+	if isDeadLetter && u.isDuringStop() && (u.isItem || !errors.Is(u.err, context.Canceled)) {
 		all.lost, all.example = all.lost+1, u.err
 	}
 	all.mu.Unlock()
@@ -102,7 +142,7 @@ func (e *Engine) ReportUnreceived() error {
 	if all.lost == 0 {
 		return nil
 	}
-	return errcode.Errorf("%d calls have failed, and nobody has received their errors, such as: %v", all.lost, all.example)
+	return errcode.Errorf("%w: %d calls or streams have failed, and nobody has received their errors, such as: %v", rpc.ErrClosed, all.lost, all.example)
 }
 
 // noteUse records that the program has called, resolved or passed on r, which may be null. It reports whether r is from Call.Ref,

@@ -40,10 +40,11 @@ type Stream struct {
 	oldest, newest *Item  // a doubly linked list of the items that haven't ended
 	all            *run   // of the whole reference; may be nil
 	bySender       map[uintptr]*run
-	failed         *run      // of the whole reference, if its failure refuses items; otherwise nil
-	lost           *Loss     // the failure, until the program gets it; may be nil
-	waiters        []waiter  // see Link.Await
-	earlier        []*Stream // see Continue
+	failed         *run            // of the whole reference, if its failure refuses items; otherwise nil
+	lost           Loss            // the failure, until the program gets it; may be nil
+	excused        <-chan struct{} // see Excuse
+	waiters        []waiter        // see Link.Await
+	earlier        []*Stream       // see Continue
 }
 
 // A run is a sequence of items that no call has vouched for yet.
@@ -223,16 +224,36 @@ func (s *Stream) renewLocked() {
 	s.hasFailed.Store(false)
 }
 
-// Close says that the program can't get an error from s any more. It returns the function that reports a failure which the program has
-// missed, or nil.
-func (s *Stream) Close() (lost func()) {
+// A Loss is the failure of an item whose error the program may never ask for.
+type Loss interface {
+	Begin()                // when it is the first failure of its stream
+	End(isDeadLetter bool) // when the program has got the error, or can't get it any more
+	Done() <-chan struct{} // of the item's context, if that has ended; otherwise nil
+}
+
+// Close says that the program can't get an error from s any more. It returns the failure that the program has missed, or nil.
+func (s *Stream) Close() (lost Loss) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lost.remove() {
-		lost = s.lost.Report
-	}
-	s.lost, s.isClosed = nil, true
+	lost, s.lost, s.isClosed = s.lost, nil, true
 	return lost
+}
+
+// Excuse says that the program has got the error of the context with this Done channel, so the items that it cancels are no Loss.
+func (s *Stream) Excuse(done <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.excused = done
+	if s.lost != nil && s.lost.Done() == done {
+		s.dropLossLocked()
+	}
+}
+
+func (s *Stream) dropLossLocked() {
+	if s.lost != nil {
+		s.lost.End(false)
+		s.lost = nil
+	}
 }
 
 // err returns the failure of r, which may be nil.
@@ -280,8 +301,7 @@ func (s *Stream) needRunLocked(by Sender) *run {
 
 // reportLocked records that the program gets the error of the runs.
 func (s *Stream) reportLocked(all runs) {
-	s.lost.remove()
-	s.lost = nil
+	s.dropLossLocked()
 	for _, r := range all {
 		if r != nil {
 			r.isReported = true
@@ -298,131 +318,5 @@ func (s *Stream) endLocked(r *run) {
 		s.all = nil
 	} else if r != nil && s.bySender[r.sender.Slot] == r {
 		delete(s.bySender, r.sender.Slot)
-	}
-}
-
-// An Item is a streaming call that was sent, or a batch of them.
-type Item struct {
-	stream                  *Stream
-	number                  uint64
-	hasFailed, isHandedOver bool
-	older, newer            *Item
-	runs                    []*run
-	memory                  [2]*run // for runs
-}
-
-// Begin records the item that Next has returned l for. x must be zero, and stay where it is.
-func (x *Item) Begin(l *Link) {
-	s := l.stream
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.begun++
-	x.stream, x.number, x.older, x.runs = s, s.begun, s.newest, x.memory[:0]
-	if s.newest == nil {
-		s.oldest = x
-	} else {
-		s.newest.newer = x
-	}
-	s.newest = x
-	s.open.Add(1)
-	if s.all == nil {
-		s.all = newRun(Sender{})
-	}
-	x.joinLocked(s.all)
-	x.joinCallerLocked(l.by)
-}
-
-// Join records that the item of l travels in the batch x, whose first item has the link first.
-func (x *Item) Join(first, l *Link) {
-	if !l.HasSameCaller(first) {
-		x.stream.mu.Lock()
-		defer x.stream.mu.Unlock()
-		x.joinCallerLocked(l.by)
-	}
-}
-
-func (x *Item) joinCallerLocked(by Caller) {
-	if by.Sender.Slot != 0 {
-		x.joinLocked(x.stream.needRunLocked(by.Sender))
-	}
-}
-
-func (x *Item) joinLocked(r *run) {
-	if !slices.Contains(x.runs, r) {
-		x.runs = append(x.runs, r)
-		if !r.isResumed {
-			r.resumed, r.isResumed = Attempt(attempts.Load()), true
-		}
-		r.open++
-		r.last = max(r.last, x.number)
-	}
-}
-
-// End records the outcome of x, once. lost is reported if the program never gets err, perhaps by End itself. It may be nil.
-func (x *Item) End(err error, lost *Loss) {
-	for _, f := range x.end(err, lost) {
-		f()
-	}
-}
-
-// end returns the functions that are due.
-func (x *Item) end(err error, lost *Loss) (due []func()) {
-	s := x.stream
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if x.older == nil {
-		s.oldest = x.newer
-	} else {
-		x.older.newer = x.newer
-	}
-	if x.newer == nil {
-		s.newest = x.older
-	} else {
-		x.newer.older = x.older
-	}
-	x.older, x.newer = nil, nil
-	s.open.Add(-1)
-	for _, r := range x.runs {
-		r.open--
-		if err != nil {
-			r.failure.add(x.number, err)
-		}
-	}
-	if err == nil {
-		return s.wakeLocked()
-	}
-	x.hasFailed = true
-	if IsMoved(err) && s.all == x.runs[0] {
-		s.markMovedLocked()
-	}
-	if s.failed == nil && lost != nil && !x.runs[0].isReported {
-		if s.isClosed {
-			due = append(due, lost.Report)
-		} else {
-			s.lost.remove()
-			s.lost = lost
-			lost.add()
-		}
-	}
-	if !x.runs[0].isHandedOver { // Otherwise s may have started over after an earlier item of that run.
-		s.failLocked(x.runs[0])
-	}
-	x.handOverLocked()
-	return append(due, s.wakeLocked()...)
-}
-
-// HandOver is for go-capnp's clients, which can't call Reset. It says that the client which has sent x gets its outcome. If that is a
-// failure, the client refuses all further calls by itself. So any later item comes from another client, and starts over. A later call
-// still gets the error, because it may have passed that client's check a moment earlier.
-func (x *Item) HandOver() {
-	x.stream.mu.Lock()
-	defer x.stream.mu.Unlock()
-	x.isHandedOver = true
-	x.handOverLocked()
-}
-
-func (x *Item) handOverLocked() {
-	for _, r := range x.runs {
-		r.isHandedOver = r.isHandedOver || x.hasFailed && x.isHandedOver
 	}
 }
