@@ -3,7 +3,7 @@ package host
 import (
 	"slices"
 	"strings"
-	"unique"
+	"sync"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -16,7 +16,7 @@ type methods []method
 // A method belongs to an instance. All instances share the ids and names, which would otherwise take most of the memory
 // of an idle object.
 type method struct {
-	id      unique.Handle[capnp.Method]
+	id      *capnp.Method
 	handler capability.Handler
 }
 
@@ -29,8 +29,9 @@ func (h *Host) produceMethods(produce func() ([]capability.Method, func())) (_ m
 	}
 	described, shutdown := produce()
 	all := make(methods, len(described))
-	for i, m := range described {
-		all[i] = method{unique.Make(m.Method), m.Handler}
+	ids := tableOf(described)
+	for i := range described {
+		all[i] = method{&ids[i], described[i].Handler}
 	}
 	if h.sharesMethods() {
 		h.dormant.Methods.Store(all)
@@ -38,12 +39,34 @@ func (h *Host) produceMethods(produce func() ([]capability.Method, func())) (_ m
 	return all, shutdown
 }
 
+// tables has the IDs and names of each interface's methods, as a []capnp.Method, by a hash of their interface IDs.
+var tables sync.Map
+
+// tableOf returns the IDs and names of the methods. A list that the program has changed gets its own table.
+func tableOf(all []capability.Method) []capnp.Method {
+	var key uint64
+	for i := range all {
+		key = key*31 + all[i].InterfaceID
+	}
+	known, _ := tables.Load(key)
+	table, _ := known.([]capnp.Method)
+	if slices.EqualFunc(table, all, func(a capnp.Method, b capability.Method) bool { return a == b.Method }) {
+		return table
+	}
+	table = make([]capnp.Method, len(all))
+	for i := range all {
+		table[i] = all[i].Method
+	}
+	tables.Store(key, table)
+	return table
+}
+
 func (h *Host) sharesMethods() bool { return h.isLazy && h.dormant.Methods != nil }
 
 // find returns a method, or nil if the instance does not have it.
 func (all methods) find(interfaceID uint64, ordinal uint16) *method {
 	for i := range all {
-		if x := all[i].id; x.Value().MethodID == ordinal && x.Value().InterfaceID == interfaceID {
+		if x := all[i].id; x.MethodID == ordinal && x.InterfaceID == interfaceID {
 			return &all[i]
 		}
 	}
@@ -67,7 +90,7 @@ func (h *Host) Find(m capnp.Method) (found capnp.Method, ok bool) {
 	if x == nil {
 		return m, false
 	}
-	return x.id.Value(), true
+	return *x.id, true
 }
 
 // Interfaces returns the ids of the interfaces whose methods the object has, or none while there is no instance. It
@@ -75,7 +98,7 @@ func (h *Host) Find(m capnp.Method) (found capnp.Method, ok bool) {
 func (h *Host) Interfaces() (ids []uint64) {
 	all := h.methods()
 	for i := range all {
-		if id := all[i].id.Value(); strings.Contains(id.InterfaceName, ".capnp:") && !slices.Contains(ids, id.InterfaceID) {
+		if id := all[i].id; strings.Contains(id.InterfaceName, ".capnp:") && !slices.Contains(ids, id.InterfaceID) {
 			ids = append(ids, id.InterfaceID)
 		}
 	}
@@ -87,7 +110,7 @@ func (h *Host) Describe() []capability.Method {
 	all := h.methods()
 	described := make([]capability.Method, len(all))
 	for i := range all {
-		described[i].Method = all[i].id.Value()
+		described[i].Method = *all[i].id
 	}
 	return described
 }

@@ -3,7 +3,6 @@ package host
 import (
 	"context"
 	"errors"
-	"unique"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
@@ -87,7 +86,7 @@ func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)
 		if b, ok := ctx.(Beginner); ok {
 			b.Begins(x)
 		}
-		m := method{unique.Make(*id), callbackHandler(f)}
+		m := method{id, callbackHandler(f)}
 		_ = h.guard(ctx, x, &m) // A callback has no caller.
 	}
 	switch q := h.Queue().(type) {
@@ -124,7 +123,7 @@ func (h *Host) guard(ctx context.Context, x *Instance, m *method) (err error) {
 		if hasReturned {
 			return
 		}
-		id := m.id.Value()
+		id := *m.id
 		var reason any
 		if reason, err = Recovered(h.supervisor.logger, recover(), "method", "object", h.Name(), "method", id.String()); err != nil {
 			return
@@ -134,7 +133,7 @@ func (h *Host) guard(ctx context.Context, x *Instance, m *method) (err error) {
 		h.fail(x, reason)
 	}()
 	if call, ok := ctx.(invoker); ok {
-		err = call.Invoke(m.id.Value(), m.handler)
+		err = call.Invoke(*m.id, m.handler)
 	} else {
 		err = m.handler.Serve(ctx, nil)
 	}
