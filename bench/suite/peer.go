@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"time"
 
+	"github.com/vatwork/vatwork/bench/serving"
 	"github.com/vatwork/vatwork/bench/systems"
 	"github.com/vatwork/vatwork/bench/workloads"
 	"github.com/vatwork/vatwork/internal/subprocess"
@@ -18,12 +19,13 @@ import (
 type role struct {
 	System     string
 	Transport  systems.Transport
-	Host       string // the address of the host, for a broker or idle connections; otherwise ""
-	Idle       int    // how many idle connections to the host the peer opens; if it is not 0, the peer serves nothing
-	HasActors  bool   // System is one of systems.Runtimes
-	RunsChains bool   // The peer calls the broker at Host.
-	Workload   int    // if not 0, the peer runs this one of workloads.All(Size), counted from 1
-	Size       int    // Config.Many
+	Host       string       // the address of the host, for a broker or idle connections; otherwise ""
+	Idle       int          // how many idle connections to the host the peer opens; if it is not 0, the peer serves nothing
+	HasActors  bool         // System is one of systems.Runtimes
+	RunsChains bool         // The peer calls the broker at Host.
+	Workload   int          // if not 0, the peer runs this one of workloads.All(Size), counted from 1
+	Size       int          // Config.Many
+	Serves     serving.Role // if not "", the peer has this role in package serving
 }
 
 func overTCP(system *systems.System) role { return role{System: system.Name, Transport: systems.TCP} }
@@ -86,6 +88,9 @@ func servePeer(argument string) {
 	case r.Workload > 0:
 		part := must(workloads.All(r.Size)[r.Workload-1].Prepare(r.System, r.Host))
 		caller, server.Addr = workloadPeer{part}, part.Addr
+	case r.Serves != "":
+		part := must(serving.Start(context.Background(), r.System, r.Serves, r.Host))
+		caller, server = servingPeer{part, r.Size}, &systems.Server{Addr: part.Addr, Close: part.Close}
 	case r.HasActors:
 		runtime := must(systems.Runtimes[r.System]())
 		caller = &actorPeer{Runtime: runtime, host: r.Host, size: r.Size, counters: map[[2]int][]systems.Counter{}}

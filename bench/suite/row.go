@@ -34,6 +34,10 @@ type Row struct {
 
 	// Offered is the rate of calls in the bench overload. Such a row has only Rate and the latencies, of answers in time.
 	Offered float64 `json:"offered_per_s,omitempty"`
+	// ComparesCPU says that Ratios compares CPU time, because the wall time depends on pauses or on the number of cores.
+	ComparesCPU bool      `json:"compares_cpu,omitempty"`
+	eachCPU     []float64 // of each round
+
 	// Ratios compares the row with the other systems in its group, by their names: see Over.
 	Ratios map[string]float64 `json:"ratios"`
 	// Restarts counts the rounds that failed, and were repeated on new processes. The numbers leave them out.
@@ -88,7 +92,7 @@ func summarize(row Row, rounds []round) Row {
 	row.Micros, row.Least, row.Most = median(row.Each), slices.Min(row.Each), slices.Max(row.Each)
 	row.P50, row.P99, row.Allocs, row.CPU = median(p50), median(p99), median(allocs), median(cpu)
 	row.Rate, row.Traffic, row.Peak = 1e6/row.Micros, median(traffic), median(peak)
-	row.Rounds = len(rounds)
+	row.Rounds, row.eachCPU = len(rounds), cpu
 	return row
 }
 
@@ -115,6 +119,9 @@ func (r Row) Over(other Row) float64 {
 	ratios := make([]float64, len(r.Each))
 	for i := range ratios {
 		ratios[i] = r.Each[i] / other.Each[i]
+		if r.ComparesCPU && other.eachCPU[i] > 0 {
+			ratios[i] = r.eachCPU[i] / other.eachCPU[i]
+		}
 	}
 	return median(ratios)
 }

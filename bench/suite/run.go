@@ -38,6 +38,7 @@ type Bench struct {
 
 // Benches has all benches, in the order of reports.
 var Benches = []Bench{
+	{"serving", "a service of four processes that streams reports; ratios are of CPU time, except with 64 KiB items", 60, setUpServing},
 	{"calls", "a call with 16 bytes each way", 70, setUpCalls},
 	{"deployed", "calls and messages on nodes: by name and to durable objects, with metrics and with traces", 70, setUpDeployed},
 	{"overload", "calls that compute for 5 ms, one at a time, with a timeout of 250 ms", 60, setUpOverload},

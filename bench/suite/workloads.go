@@ -39,15 +39,8 @@ func (s *benchRun) runWorkload(ctx context.Context, row Row, r role) round {
 		p.memory() // collects the garbage of the preparation
 		peers, r.Host = append(peers, p), p.addr
 	}
-	total := func() (sum round) {
-		for _, p := range peers {
-			now := must(p.ask(askUsage))
-			sum.Usage, sum.Peak = sum.Usage.plus(now.Usage), sum.Peak+now.Peak
-		}
-		return sum
-	}
 	endProfile := must(s.profile(row, peers))
-	before, start := total(), time.Now()
+	before, start := totalOf(peers), time.Now()
 	var parts errgroup.Group
 	for _, p := range peers {
 		parts.Go(func() error {
@@ -57,9 +50,18 @@ func (s *benchRun) runWorkload(ctx context.Context, row Row, r role) round {
 		})
 	}
 	check(errors.Join(parts.Wait(), context.Cause(ctx)))
-	wall, after := time.Since(start), total()
+	wall, after := time.Since(start), totalOf(peers)
 	check(endProfile())
 	return round{Usage: after.Usage.minus(before.Usage), Wall: wall, Latencies: []time.Duration{wall}, Peak: after.Peak}
+}
+
+// totalOf adds up the usage and the peak memory of processes. It fails like a set-up.
+func totalOf(peers []*process) (sum round) {
+	for _, p := range peers {
+		now := must(p.ask(askUsage))
+		sum.Usage, sum.Peak = sum.Usage.plus(now.Usage), sum.Peak+now.Peak
+	}
+	return sum
 }
 
 // A workloadPeer is a process that runs its part of a workload, whatever the order says.

@@ -56,26 +56,43 @@ func grpcMetrics() opentelemetry.Options {
 }
 
 func (g grpcSystem) serve(t Transport, _ string) (*Server, error) {
-	l, err := listen(t)
-	if err != nil {
-		return nil, err
-	}
-	options := []grpc.ServerOption{grpc.ForceServerCodec(bytesCodec{}), grpc.MaxRecvMsgSize(maxGRPCMessage)}
-	if g.hasMetrics {
-		options = append(options, opentelemetry.ServerOption(grpcMetrics()))
-	}
-	s := grpc.NewServer(options...)
 	service := &echoService
 	if g.isBusy {
 		service = newBusyService()
 	}
-	s.RegisterService(service, new(any))
+	if g.hasMetrics {
+		return ServeGRPC(t, service, opentelemetry.ServerOption(grpcMetrics()))
+	}
+	return ServeGRPC(t, service)
+}
+
+// ServeGRPC serves a service whose messages are of type *[]byte.
+func ServeGRPC(t Transport, service *grpc.ServiceDesc, options ...grpc.ServerOption) (*Server, error) {
+	l, err := listen(t)
+	if err != nil {
+		return nil, err
+	}
+	s := grpc.NewServer(append(options, grpc.ForceServerCodec(bytesCodec{}), grpc.MaxRecvMsgSize(maxGRPCMessage))...)
+	s.RegisterService(service, nil)
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
 	return &Server{l.Addr().String(), func() error { s.Stop(); return <-done }}, nil
 }
 
 func (g grpcSystem) dial(ctx context.Context, t Transport, addr string) (Caller, error) {
+	var options []grpc.DialOption
+	if g.hasMetrics {
+		options = append(options, opentelemetry.DialOption(grpcMetrics()))
+	}
+	c, err := DialGRPC(t, addr, options...)
+	if err != nil {
+		return nil, err
+	}
+	return greet(ctx, grpcCaller{c})
+}
+
+// DialGRPC returns a client for a server of ServeGRPC.
+func DialGRPC(t Transport, addr string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	security, scheme := insecure.NewCredentials(), "passthrough:///"
 	switch t {
 	case TLS:
@@ -83,18 +100,8 @@ func (g grpcSystem) dial(ctx context.Context, t Transport, addr string) (Caller,
 	case Unix:
 		scheme = "unix:"
 	}
-	options := []grpc.DialOption{
-		grpc.WithTransportCredentials(security),
-		grpc.WithDefaultCallOptions(grpc.ForceCodec(bytesCodec{}), grpc.MaxCallRecvMsgSize(maxGRPCMessage)),
-	}
-	if g.hasMetrics {
-		options = append(options, opentelemetry.DialOption(grpcMetrics()))
-	}
-	c, err := grpc.NewClient(scheme+addr, options...)
-	if err != nil {
-		return nil, err
-	}
-	return greet(ctx, grpcCaller{c})
+	codec := grpc.WithDefaultCallOptions(grpc.ForceCodec(bytesCodec{}), grpc.MaxCallRecvMsgSize(maxGRPCMessage))
+	return grpc.NewClient(scheme+addr, append(options, grpc.WithTransportCredentials(security), codec)...)
 }
 
 type grpcCaller struct{ *grpc.ClientConn }
