@@ -13,7 +13,6 @@ import (
 	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/internal/frames"
-	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 
 // An Upcall receives the messages that an Actor reads. The reading goroutine calls both methods,
@@ -60,7 +59,6 @@ type Actor struct {
 	up     Upcall
 	grace  time.Duration  // Limits.CloseGrace
 	stream *frames.Stream // nil if conn is in memory, or wrapped by the program
-	loan   *quick.Loan    // lets callers read conn; nil if they cannot
 	outbox outbox
 
 	getsHeartbeats bool // set before reading begins
@@ -105,9 +103,6 @@ func NewActor(conn transport.Conn, up Upcall, limits transport.Limits) actor.Pro
 	}
 	a := &Actor{conn: conn, up: up, grace: limits.CloseGrace, stream: streamOf(conn), done: make(chan struct{}), directions: 2}
 	a.outbox.init(conn, a.stream, limits.MaxQueuedBytes)
-	if _, ok := up.(Lender); ok && a.stream != nil {
-		a.loan = a.stream.NewLoan()
-	}
 	return func() actor.Actor { return a }
 }
 
@@ -277,7 +272,6 @@ func (a *Actor) closeLocked(cause error) {
 	}
 	go func() {
 		a.conn.Close()
-		a.loan.End(false)
 		a.goroutines.Wait()
 		close(a.done)
 	}()

@@ -6,8 +6,8 @@ import (
 )
 
 // Reading and writing happen outside of the Actor's mailbox, where its supervisor would see no panic. So a panic there
-// becomes the connection's error, which Upcall.Closed reports. That doesn't cover BatchUpcall.Pause and Lender.Handle:
-// they run the vat's event loop, whose state all sessions share, and which recovers its own turns.
+// becomes the connection's error, which Upcall.Closed reports. That doesn't cover BatchUpcall.Pause:
+// it runs the vat's event loop, whose state all sessions share, and which recovers its own turns.
 
 // A panicError is a panic while an Actor was reading or writing.
 type panicError struct {

@@ -27,7 +27,6 @@ func (a *Actor) ReadOn() {
 		return // Another goroutine has taken over the reading.
 	}
 	defer a.goroutines.Done()
-	a.loan.End(true)
 	if a.stream != nil {
 		a.stream.In.GiveBack()
 	}
@@ -45,28 +44,16 @@ func (a *Actor) discardRest() (err error) {
 	return err
 }
 
-// rest lets callers read in place of this goroutine: see quick.Loan.
-func (a *Actor) rest() (err error) {
-	defer recoverInto(&err)
-	return a.loan.Rest()
-}
-
 // read passes frames to the Upcall until there are no more, and returns the reason. It returns nil if
 // another goroutine has taken over the reading.
 func (a *Actor) read() error {
 	batches, _ := a.up.(BatchUpcall)
-	lender, _ := a.up.(Lender)
 	for {
 		if err := a.readBatch(); err != nil {
 			return err
 		}
 		if batches != nil && !batches.Pause() {
 			return nil
-		}
-		if lender != nil && lender.IsQuiet() {
-			if err := a.rest(); err != nil {
-				return err
-			}
 		}
 	}
 }
@@ -119,49 +106,3 @@ func (a *Actor) TakePassed() (bytes int) {
 	}
 	return a.stream.In.TakePassed()
 }
-
-// A Lender is a BatchUpcall that lets callers read its connection: see Actor.ReadFor.
-type Lender interface {
-	BatchUpcall
-
-	// IsQuiet reports whether the connection has no calls in flight, and the peer holds no references to this vat's
-	// objects.
-	IsQuiet() bool
-
-	// Queue adds a read's frames to the session's queue. To preserve order, the reader calls it after the last Frame,
-	// before another goroutine can read more. If Queue returns true, the reader calls Handle.
-	Queue() (mustHandle bool)
-	Handle()
-}
-
-// CanRead reports whether ReadFor would read now.
-func (a *Actor) CanRead() bool { return a.loan.IsFree() }
-
-// ReadFor waits for the next frames and passes them to the Lender, for a caller whose results may be among them. It
-// returns false if another goroutine is reading, or done holds a value. The sender on done must call Wake afterward.
-func (a *Actor) ReadFor(done chan struct{}) (hasRead bool) {
-	hasRead, mustHandle, err := a.readBorrowed(done)
-	if err != nil {
-		a.close(err)
-	}
-	if mustHandle {
-		a.up.(Lender).Handle()
-	}
-	return hasRead
-}
-
-// readBorrowed is the part of ReadFor that uses the connection. The loan passes read errors to the owner, so err is only a panic
-// of the loan itself, which reads ahead when the caller is done.
-func (a *Actor) readBorrowed(done chan struct{}) (hasRead, mustHandle bool, err error) {
-	defer recoverInto(&err)
-	hasRead = a.loan.Read(done, func() (err error) {
-		defer recoverInto(&err)
-		err = a.readBatch()
-		mustHandle = err == nil && a.up.(Lender).Queue()
-		return err
-	})
-	return hasRead, mustHandle, nil
-}
-
-// Wake interrupts the ReadFor that is waiting on done, if any.
-func (a *Actor) Wake(done chan struct{}) { a.loan.Wake(done) }

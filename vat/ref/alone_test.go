@@ -15,7 +15,7 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// TestFewCallers makes calls over a socket, where a caller that waits alone reads the connection itself. Other callers come and go,
+// TestFewCallers makes calls over a socket. Callers come and go,
 // contexts end, and the host calls back. Every call must end, with its own results.
 func TestFewCallers(t *testing.T) {
 	for seed := range longtests.Pick[uint64](4, 60) {

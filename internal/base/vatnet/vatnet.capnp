@@ -124,6 +124,9 @@ enum Feature {
 
   permits @24;
   # The vat keeps to CallContext.permit, and answers the methods of Narrowing for permits and branches.
+
+  bundledItems @25;
+  # Batch.bundle may have stream items. A capability that the vat describes without a Mailbox takes batches.
 }
 
 const abortIdle :Text = "idle";

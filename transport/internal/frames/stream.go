@@ -4,13 +4,11 @@ import (
 	"io"
 
 	"github.com/vatwork/vatwork/internal/base/budget"
-	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 
 // A Stream has the parts of a connection over a socket, which the transport actor uses directly.
 type Stream struct {
 	Socket   io.ReadWriteCloser // carries the frames, so it may be a TLS connection
-	BelowTLS quick.Socket       // nil unless Socket is a *quick.TLS
 	In       *Reader
 	Out      *Writer
 	HasValve bool          // frames must go through Conn.WriteFrames, and not straight to Out
@@ -21,12 +19,4 @@ type Stream struct {
 type Carrier interface {
 	// Stream returns a new Stream, or nil if the connection is in memory.
 	Stream() *Stream
-}
-
-// NewLoan returns nil if callers cannot read s.
-func (s *Stream) NewLoan() *quick.Loan {
-	if s.BelowTLS != nil {
-		return quick.NewLoan(s.BelowTLS, true, s.In.Buffer)
-	}
-	return quick.NewLoan(s.Socket, false, s.In.Buffer)
 }

@@ -3,7 +3,6 @@ package quick
 import (
 	"net"
 	"syscall"
-	"time"
 )
 
 // A Socket is a connection of TCP or of a Unix domain socket.
@@ -24,23 +23,10 @@ type TryWriter interface {
 // 1.15 times.
 const MaxBytes = 2 << 20
 
-// A lendable is a socket that callers can read.
-type lendable interface {
-	SetReadDeadline(time.Time) error
-	newBell() (bell, error)
+// A holdable is a socket whose reads can be kept from the network.
+type holdable interface {
 	// hold makes reads fail with os.ErrDeadlineExceeded, until it is called with false.
 	hold(isHeld bool) (wasHeld bool)
 	// lastRead returns how many bytes the latest read from the network has brought.
 	lastRead() int
-}
-
-// A bell wakes a goroutine when bytes arrive at a socket, but only while it is set.
-type bell interface {
-	// set sets the bell, or unsets it. It rings once, when there are bytes or the connection has ended.
-	set(isOn bool) error
-	// wait returns when the bell has rung. After ring it returns at once, until unring. One goroutine at a time may call it.
-	wait()
-	ring()
-	unring()
-	close()
 }

@@ -75,13 +75,13 @@ func (t *transfer) once(fd uintptr) (done bool) {
 	}
 }
 
-// hold implements lendable.
+// hold implements holdable.
 func (q *fastSocket) hold(isHeld bool) (wasHeld bool) {
 	wasHeld, q.isHeld = q.isHeld, isHeld
 	return wasHeld
 }
 
-// lastRead implements lendable.
+// lastRead implements holdable.
 func (q *fastSocket) lastRead() int { return q.lastBytes }
 
 // Read implements net.Conn.

@@ -16,7 +16,7 @@ import (
 type TLS struct {
 	*tls.Conn
 	records records
-	sock    lendable // nil if the socket can't be held
+	sock    holdable // nil if the socket can't be held
 
 	mu      sync.Mutex // held while a method writes
 	ahead   int        // bytes at the beginning of the next write whose records are in the queue already
@@ -40,7 +40,7 @@ func NewTLS(conn *tls.Conn, sock io.Writer) (c *TLS, below io.Writer) {
 		return nil, sock
 	}
 	c = &TLS{Conn: conn, records: records{try: try.TryWrite, write: sock.Write}}
-	c.sock, _ = sock.(lendable)
+	c.sock, _ = sock.(holdable)
 	return c, &c.records
 }
 

@@ -226,7 +226,7 @@ func AwaitStreams(ctx context.Context, o callctx.StreamObserver, wake <-chan str
 	select {
 	case <-wake:
 	case <-timer.C:
-		waitFor(ctx, &backlog{vatOf(ctx), func(p *parcel) bool { return p.call.options.Streams == o }}, func() { <-wake })
+		waitFor(ctx, &backlog{vatOf(ctx), func(p *parcel) bool { return p.call != nil && p.call.options.Streams == o }}, func() { <-wake })
 	}
 }
 

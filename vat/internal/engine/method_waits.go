@@ -35,6 +35,9 @@ func waitFor(ctx context.Context, on awaited, block func()) (isFollowed bool) {
 	var w *wait
 	if m, isOfActor := waiterOf(ctx); m != nil {
 		w = m.beginWait(ctx, on, pool.CurrentGoroutine(), isOfActor)
+		if c, isCall := on.(SentCall); m.binding != nil && !(isCall && c.isDirect) {
+			m.at().LeaveReader() // The reader may hold the call's frame, or have to read its results.
+		}
 	}
 	block()
 	return w.end()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/vatwork/vatwork/internal/core/builtin"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
@@ -26,6 +27,8 @@ var alwaysBundle string
 // thinParcel is what a parcel keeps in place of its Call.
 type thinParcel struct {
 	ctx      context.Context
+	sentWith *sendContext
+	watched  driver.Watched
 	options  *callctx.Options
 	refs     fewRefs // until its turn
 	transit  transit
@@ -44,13 +47,16 @@ var spareParcels = sync.Pool{New: func() any { return new(parcel) }}
 // mayBeThin reports whether p can do without its call. A lone message keeps it, and its sender writes it at once.
 func (p *parcel) mayBeThin() bool {
 	c := p.call
+	o := c.to.outbox.Load()
 	switch {
-	case c.mode != posted, plainPath != "", !p.isOneOfMany() && alwaysBundle == "":
+	case plainPath != "", (p.charge.Trunk == nil || !p.charge.Trunk.IsShared()) && alwaysBundle == "":
 		return false
-	case !c.to.outbox.Load().takesBundles.Load() && !p.charge.Paid.IsOfGroup(), c.to.isReleased():
+	case !o.takesBundles.Load() && !p.charge.Paid.IsOfGroup(), c.to.isReleased():
 		return false
 	case c.raw != nil, builtin.IsInterface(c.method.InterfaceID):
 		return false
+	case c.mode == streamed: // A relay or a subscription follows the call of each item.
+		return o.isFixed.Load() && c.options.Streams == nil && !c.followsCall && c.isSmall(0) && p.caller.FitsShort()
 	case !c.options.IsOneWay && c.ctx.Done() != p.tally.withdrawn(): // A hook has added a cancellation to the detached context.
 		return false
 	}
@@ -64,9 +70,9 @@ func (p *parcel) postThin() {
 	mayBatch := o.mayBatch(c, p.charge.Paid)
 	c.params.bind(e)
 	to.enterLoop()
-	p.transit = to.beginTransit(posted)
+	p.transit = to.beginTransit(p.mode)
 	copy(p.refs[:], c.params.Refs)
-	p.call, p.ctx, p.options, p.receipt[0] = nil, c.ctx, c.options, c.receipt
+	p.call, p.ctx, p.sentWith, p.options, p.receipt[0] = nil, c.ctx, c.sentWith, c.options, c.receipt
 	p.messages = rpc.Messages(p.inline[:0]).Add(c.local.Method, c.paramContent().Segment())
 	if p.needsReceipts() {
 		p.receipts = p.receipt[:]
@@ -78,7 +84,7 @@ func (p *parcel) postThin() {
 		used, _ := p.charge.Paid.Credit.Usage()
 		o.post(p, used.Count)
 	} else {
-		e.Loop.PostCredited(p)
+		e.Loop.GatherCredited(p)
 		to.seal()
 	}
 	e.pacer.pace(e.Loop, bytes)
@@ -109,6 +115,9 @@ func (p *parcel) sendThin(to graph.Destination) bool {
 		return false
 	}
 	x := rpc.Short{Messages: p.messages, Count: p.charge.Amount.Count}
+	if deadline := p.caller.Deadline; !deadline.IsZero() {
+		x.Timeout = max(time.Until(deadline), 1)
+	}
 	if x.Count > 1 {
 		route := flow.RouteOf(to)
 		if !p.charge.Paid.TakesBatches(route) {
@@ -128,6 +137,9 @@ func (p *parcel) sendThin(to graph.Destination) bool {
 	}
 	p.enterLane(p.thinCost())
 	clear(p.refs[:])
+	if p.done != nil {
+		p.watch(p.ctx, p.done, p)
+	}
 	p.to.updateHost()
 	p.to.endTransit(p.transit)
 	return true
@@ -143,8 +155,8 @@ func (p *parcel) Inflate() {
 	if p.call != nil {
 		return
 	}
-	c := &Call{request: request{to: p.to, ctx: p.ctx, method: p.method, options: p.options, receipt: p.receipt[0], parcel: p, mode: posted}}
-	c.transit = p.transit
+	c := &Call{request: request{to: p.to, ctx: p.ctx, method: p.method, options: p.options, receipt: p.receipt[0], parcel: p, mode: p.mode}}
+	c.transit, c.sentWith = p.transit, p.sentWith
 	method, segment, _ := p.messages.Cut()
 	c.e, c.local.Method, c.local.Size, c.local.Caller = p.e, method, len(segment), p.caller
 	c.detach()
@@ -166,6 +178,7 @@ func (p *parcel) Inflate() {
 	}
 	if host != nil {
 		SentCall{c}.follow()
+		p.e.After(p.e.Unwatch(p))
 	}
 }
 
@@ -177,6 +190,11 @@ func (p *parcel) Succeeded() {
 		return
 	}
 	p.charge.End()
+	if p.mode == streamed {
+		p.e.After(p.e.Unwatch(p))
+		p.item.End(nil, nil)
+		p.window.End(p.size, &p.e.peerLimits)
+	}
 	if len(p.receipts) > 0 {
 		p.e.reportLater(p.receipts)
 	}

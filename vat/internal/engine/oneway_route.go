@@ -16,10 +16,12 @@ type outbox struct {
 	isPlain      atomic.Bool // see flow.Route
 	isFixed      atomic.Bool // No relay or promise is on the way, so the receiver stays the same.
 	takesBundles atomic.Bool // see session.TakesBundles
+	hasAwaited   atomic.Bool // see awaitPickup
 	// validFor is Engine.relayChanges plus one if only a relay can change the route, and otherwise 0.
 	validFor atomic.Uint64
 
-	sent atomic.Pointer[sentMessages] // see countMessage; usually nil
+	sent  atomic.Pointer[sentMessages] // see countMessage; usually nil
+	watch streamWatch
 
 	mu   sync.Mutex // guards what follows
 	open *parcel    // takes more messages, because it is the reference's latest event; may be nil

@@ -73,17 +73,20 @@ func (u *unreceived) begin(method *capnp.Method, err error, sender *Incoming) bo
 // A lostItem is the streams.Loss of a stream item. It doesn't refer to the item's reference, which would never be collected.
 type lostItem struct {
 	unreceived
-	sender *Incoming // until Begin; may be nil
-	done   <-chan struct{}
+	sender     *Incoming // until Begin; may be nil
+	isCanceled bool
 }
 
 // newLostItem returns the record for a stream item that has failed with err, or nil if the caller of its method knows.
 func (c *Call) newLostItem(err error) streams.Loss {
 	x := &lostItem{unreceived: unreceived{e: c.e, method: c.method, err: err, isItem: true}}
-	if c.ctx.Err() == nil {
+	if c.ctx.Err() == nil || context.Cause(c.ctx) == ErrReturned {
 		return x
 	}
-	x.done, x.sender = c.ctx.Done(), c.sentWith.sender()
+	x.isCanceled, x.sender = true, c.sentWith.sender()
+	if m, isOwn := c.ctx.(*Incoming); isOwn {
+		x.sender = m
+	}
 	if x.sender != nil && x.sender.Err() != nil && x.sender.hasFailed() {
 		return nil
 	}
@@ -96,7 +99,7 @@ func (x *lostItem) Begin() {
 }
 
 func (x *lostItem) End(isDeadLetter bool) { x.end(isDeadLetter) }
-func (x *lostItem) Done() <-chan struct{} { return x.done }
+func (x *lostItem) IsCanceled() bool      { return x.isCanceled }
 
 func (u *unreceived) isDuringStop() bool { return u.e.Core.Drain.Phase() != stop.Serving }
 
@@ -166,7 +169,8 @@ func (c *Call) noteUses() {
 	for _, r := range c.params.Refs {
 		c.followsCall = r.noteUse() || r.isPending() || c.followsCall
 	}
-	if c.ctx != nil && (c.mode == unawaited || c.mode == started || c.isItem() && c.options.Streams == nil) {
+	_, isOwn := c.ctx.(*Incoming) // Items always outlast their method's own context.
+	if c.ctx != nil && (c.mode == unawaited || c.mode == started || c.isItem() && c.options.Streams == nil && !isOwn) {
 		c.sentWith = sendContextOf(c.ctx)
 	}
 }

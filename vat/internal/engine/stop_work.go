@@ -245,14 +245,14 @@ func classAt(x *mailbox.Entry, place mailbox.Place) stop.Class {
 		m, isRunning := x.Work.(*Message)
 		isExcused := isRunning && m.state.Load() == tied && m.Params().lifetimeNow() == excused
 		isCanceled := isRunning && m.state.Load() == tied && m.Params().Err() != nil
-		if isExcused || !isCanceled && s.batch != nil && s.caller.Stream != 0 && s.batch.e.mayAbort(s.batch.call) {
+		if isExcused || !isCanceled && s.batch != nil && s.caller.Stream != 0 && s.batch.e.mayAbort(s.batch.From, s.caller) {
 			return stop.Background
 		}
 		return session.ClassOf(rpc.Method{}, s.caller)
 	}
 	m := callOf(x.Work) // nil for a chore
 	class := m.class()
-	if class == stop.Background || !m.e.mayAbort(m.call) {
+	if class == stop.Background || !m.e.mayAbort(m.call.From, m.call.Caller) {
 		return class
 	}
 	if place != mailbox.Queued && (m.Err() != nil || m.IsLongLived()) { // It has been told to return, and its session may have forgotten it.
@@ -261,9 +261,9 @@ func classAt(x *mailbox.Entry, place mailbox.Place) stop.Class {
 	return stop.Background
 }
 
-// mayAbort reports whether c may be a callback of a call that the stop aborts. Its session knows, and counts it if it isn't.
-func (e *Engine) mayAbort(c *session.Call) bool {
-	return c.From != nil && e.IsDraining() && e.Core.Drain.AbortsOwnCalls && (!isStreaming(c) || c.Caller.Stream != 0)
+// mayAbort reports whether a call may be a callback of a call that the stop aborts. Its session knows, and counts it if it isn't.
+func (e *Engine) mayAbort(from *session.Session, c *rpc.CallContext) bool {
+	return from != nil && e.IsDraining() && e.Core.Drain.AbortsOwnCalls && (c == nil || !c.IsStreaming || c.Stream != 0)
 }
 
 // kindAt returns the kind of an entry that is no chore, and the handle of a running callback. It runs under the mailbox's lock.

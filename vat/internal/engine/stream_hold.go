@@ -104,6 +104,9 @@ func (m *Incoming) holdForTail() (sent func(*session.Call)) {
 		return nil
 	}
 	results := m.call.Results
+	if p := m.single(); p != nil {
+		b.e.Loop.Run(func() { p.Inflate(); results = p.call.Results })
+	}
 	b.changeStream(item, func(s *heldStream) { s.tails[results] = struct{}{} })
 	ended := func() { b.changeStream(item, func(s *heldStream) { delete(s.tails, results) }) }
 	return func(call *session.Call) {

@@ -90,6 +90,16 @@ func (t *Trunk) measured(took time.Duration) {
 	}
 }
 
+// IsNear reports whether a round trip is known to take less than minDistance. t may be nil.
+func (t *Trunk) IsNear() bool {
+	if t == nil {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.shortest != 0 && t.shortest < minDistance
+}
+
 // adapt sets the window by the sample, which has just ended.
 func (p *pace) adapt(now time.Time) {
 	t, s := p.trunk, p.sample

@@ -41,6 +41,8 @@ type Route struct {
 	IsPlain bool
 	// Tag is the rpc.Message.Route that the relays on the way would give such a batch.
 	Tag uint32
+	// IsStream says that the messages are stream items, so more are likely to follow.
+	IsStream bool
 
 	name        string   // of the first forwarder that has one
 	isHolding   bool     // Receiver is a forwarder without a target.
@@ -54,7 +56,7 @@ type Route struct {
 func RouteOf(d graph.Destination) Route { return routeOf(d, false, 0) }
 
 func routeOf(d graph.Destination, isSending bool, stream uint32) Route {
-	r := Route{IsPlain: true}
+	r := Route{IsPlain: true, IsStream: stream != 0}
 	for range session.MaxRelays {
 		r.Receiver = session.Behind(d, nil)
 		r.IsPlain = r.IsPlain && r.Receiver == graph.End(d)

@@ -111,9 +111,6 @@ func (x *testVat) AwaitRoom(context.Context, *session.Session) error { return ni
 // PeerOf implements Connections.
 func (x *testVat) PeerOf(*session.Session) (rpc.VatID, string) { return "", "" }
 
-// ReaderFor implements Connections.
-func (x *testVat) ReaderFor(*session.Session) driver.Reader { return nil }
-
 // Close implements Connections.
 func (x *testVat) Close(*session.Session) turns.Task { return nil }
 

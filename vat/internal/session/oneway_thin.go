@@ -7,7 +7,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// Nearly all one-way messages just run and succeed, and nothing looks at their question or answer meanwhile. So the ones in
+// Nearly all one-way messages and stream items just run and succeed, and nothing looks at their question or answer meanwhile. So the ones in
 // bundles begin thin: they have an id and count in all limits, but have no Call, Response, question or answer. A table inflates
 // such an entry before it shows it to anybody, so failures, cancellations, probes, stops and the end of a session see ordinary
 // calls. Each vat decides for itself, because a bundle only abbreviates ordinary messages.
@@ -56,7 +56,7 @@ func TakesBundles(dest graph.Destination) bool {
 	return ok && r.q == nil && r.stopped == nil && r.failed == nil && r.s.allowsThin()
 }
 
-// Send sends the messages of x to dest, and sets its other fields. It borrows caps. Work.Succeeded lists owner if the question
+// Send sends the messages of x to dest, and sets its other fields, except for Timeout. It borrows caps. Work.Succeeded lists owner if the question
 // stays thin. Send reports false, and has no effect, if the messages need an ordinary call.
 func (q *ThinQuestion) Send(owner Thin, dest graph.Destination, x *rpc.Short, caller *rpc.CallContext, caps []graph.Destination) bool {
 	dest, x.Route = beyondPasses(dest, x.Method(), x.Route)
@@ -65,6 +65,10 @@ func (q *ThinQuestion) Send(owner Thin, dest graph.Destination, x *rpc.Short, ca
 	}
 	to := dest.(*remote)
 	s := to.s
+	if caller.IsItem() && (!s.has(BundledItems) || s.vat.hasFailed(caller)) {
+		return false
+	}
+	x.Stream, x.Continues = caller.Stream, caller.ContinuesStream
 	to.countCalls(1)
 	if !s.describeShort(caps, &x.Caps) {
 		return false
@@ -125,6 +129,7 @@ func (s *Session) returnThin(id uint32) bool {
 func (q *ThinQuestion) Adopt(owner Thin, c *LocalCall) {
 	s := q.To
 	c.memory, c.wasSent = nil, true
+	c.joinStream()
 	if s.questions.thinAt(q.id) != owner {
 		return
 	}
@@ -156,7 +161,8 @@ func (s *Session) receiveThin(x *rpc.Short, bundle *rpc.Message) bool {
 	}
 	dest, route := beyondPasses(export.target.to, method, x.Route)
 	o, isObject := dest.(*Object)
-	if !isObject {
+	caller := x.Caller(bundle)
+	if !isObject || caller.IsItem() && (dest != export.target.to || s.vat.hasFailed(caller)) { // A relay has to see the items.
 		return false
 	}
 	host, isThinHost := o.Host.(ThinHost)
@@ -173,7 +179,7 @@ func (s *Session) receiveThin(x *rpc.Short, bundle *rpc.Message) bool {
 	for i := range x.Caps.Len {
 		caps[i] = s.receiveCap(rpc.Descriptor{Kind: x.Caps.Kinds[i], ID: x.Caps.IDs[i]})
 	}
-	owner, w := host.TakeThin(a, x, bundle.Caller, caps), s.vat.work
+	owner, w := host.TakeThin(a, x, caller, caps), s.vat.work
 	s.answers.putThin(x.ID, owner)
 	w.Thin = append(w.Thin, ThinDelivery{owner, len(w.Calls)})
 	return true
@@ -220,6 +226,7 @@ func (a *ThinAnswer) Adopt(owner Thin, m rpc.Method, caller *rpc.CallContext, ca
 	x.answer = answer{s: s, id: a.id, method: m, response: &x.response, mayForward: a.mayForward, wasBundled: true}
 	x.response = Response{vat: s.vat, holds: 1, answer: &x.answer, charge: &x.charge, cycleState: cycleState{depth: 1}}
 	a.object.Adopt(&x.Call)
+	x.Call.joinStream()
 	t := &s.answers
 	*call, t.low[a.id], t.thin[a.id], t.thins = &x.Call, &x.answer, nil, t.thins-1 // all at once, in case the turn fails
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -64,7 +65,8 @@ func (x *thinReceived) Inflate() { x.Adopt(x, methods[0], oneWayCaller, &x.call)
 
 type thinHost struct{}
 
-func (thinHost) TakesThin(rpc.Method) bool { return true }
+func (thinHost) TakesThin(rpc.Method) bool         { return true }
+func (thinHost) DescribeMailbox(bool) *rpc.Mailbox { return nil }
 
 func (thinHost) TakeThin(a ThinAnswer, _ *rpc.Short, _ *rpc.CallContext, _ [rpc.MaxShortCaps]graph.Destination) Thin {
 	return &thinReceived{ThinAnswer: a}
@@ -75,7 +77,8 @@ type bundleContent struct {
 	entries rpc.Bundle
 }
 
-func (c *bundleContent) Bundle() rpc.Bundle { return c.entries }
+func (*bundleContent) Deadline(time.Duration) time.Time { return time.Time{} }
+func (c *bundleContent) Bundle() rpc.Bundle             { return c.entries }
 func (*bundleContent) Unbundle(x *rpc.Short) rpc.Payload {
 	return rpc.Payload{Caps: x.Caps.AppendTo(nil)}
 }
@@ -87,6 +90,7 @@ func shortCall(id uint32) rpc.Short {
 
 func (b *testbed) sendThin() *thinSent {
 	x, to := new(thinSent), b.s.importCap(1)
+	b.object.Host = thinHost{}
 	if !x.Send(x, to, new(shortCall(0)), oneWayCaller, []graph.Destination{b.object, to}) {
 		panic("the message needs a call")
 	}

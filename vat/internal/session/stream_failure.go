@@ -17,6 +17,9 @@ type Streams interface {
 // Streams returns Config.Streams.
 func (v *Core) Streams() Streams { return v.cfg.Streams }
 
+// hasFailed reports whether the stream of the item c has failed.
+func (v *Core) hasFailed(c *rpc.CallContext) bool { return v.cfg.Streams.Failure(c) != nil }
+
 // failStream records that the call of r has failed, if it is a streaming call. Each vat on its route does that. A call can fail before it
 // reaches its object, and later calls can take another route: a relay may lead to another host when it has lost the first one.
 func (r *Response) failStream(err error) {

@@ -96,7 +96,7 @@ func (x *Item) end(err error, lost Loss) (due []func()) {
 	if IsMoved(err) && s.all == x.runs[0] {
 		s.markMovedLocked()
 	}
-	if s.failed == nil && lost != nil && !x.runs[0].isReported && (s.excused == nil || lost.Done() != s.excused) {
+	if s.failed == nil && lost != nil && !x.runs[0].isReported && (x.number > s.excused || !lost.IsCanceled()) {
 		s.dropLossLocked()
 		lost.Begin()
 		if s.isClosed {

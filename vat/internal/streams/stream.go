@@ -37,14 +37,14 @@ type Stream struct {
 	begun          uint64 // the number of the latest item
 	renewed        uint64 // what begun was when s got its ID
 	delayed        uint64 // what begun was at the latest Link.Delay
+	excused        uint64 // what begun was at the latest Excuse
 	oldest, newest *Item  // a doubly linked list of the items that haven't ended
 	all            *run   // of the whole reference; may be nil
 	bySender       map[uintptr]*run
-	failed         *run            // of the whole reference, if its failure refuses items; otherwise nil
-	lost           Loss            // the failure, until the program gets it; may be nil
-	excused        <-chan struct{} // see Excuse
-	waiters        []waiter        // see Link.Await
-	earlier        []*Stream       // see Continue
+	failed         *run      // of the whole reference, if its failure refuses items; otherwise nil
+	lost           Loss      // the failure, until the program gets it; may be nil
+	waiters        []waiter  // see Link.Await
+	earlier        []*Stream // see Continue
 }
 
 // A run is a sequence of items that no call has vouched for yet.
@@ -228,7 +228,7 @@ func (s *Stream) renewLocked() {
 type Loss interface {
 	Begin()                // when it is the first failure of its stream
 	End(isDeadLetter bool) // when the program has got the error, or can't get it any more
-	Done() <-chan struct{} // of the item's context, if that has ended; otherwise nil
+	IsCanceled() bool      // by the item's context
 }
 
 // Close says that the program can't get an error from s any more. It returns the failure that the program has missed, or nil.
@@ -239,12 +239,12 @@ func (s *Stream) Close() (lost Loss) {
 	return lost
 }
 
-// Excuse says that the program has got the error of the context with this Done channel, so the items that it cancels are no Loss.
-func (s *Stream) Excuse(done <-chan struct{}) {
+// Excuse says that the program has got the error of its context, so the items that are canceled with it are no Loss.
+func (s *Stream) Excuse() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.excused = done
-	if s.lost != nil && s.lost.Done() == done {
+	s.excused = s.begun
+	if s.lost != nil && s.lost.IsCanceled() {
 		s.dropLossLocked()
 	}
 }

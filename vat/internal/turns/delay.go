@@ -54,6 +54,12 @@ func (ds *delays) add(d *Delay) {
 	ds.all = append(ds.all, d)
 }
 
+func (ds *delays) hasAny() bool {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	return len(ds.all) > 0
+}
+
 // advance ages all delays by a tick, and returns those that have expired.
 func (ds *delays) advance() (expired []*Delay, needsTick bool) {
 	ds.mu.Lock()

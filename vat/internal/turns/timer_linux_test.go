@@ -142,3 +142,20 @@ func TestKernelTimersAreBounded(t *testing.T) {
 	testAlarm{Alarm: alarms[0]}.wantMode(t, onKernel)
 	testAlarm{Alarm: alarms[maxKernelTimers]}.wantMode(t, wasDenied)
 }
+
+// TestRestCancelsIdleTick shows that a rare read leaves no timer behind, unless a deferred event needs it.
+func TestRestCancelsIdleTick(t *testing.T) {
+	l := New(Config{Turn: Event.Handle, Collect: func(t Tasks) Tasks { return t }})
+	a := newBusyAlarm(t, time.Hour)
+	l.alarm = a.Alarm
+	for _, hasEvent := range []bool{false, true} {
+		if a.Set(); hasEvent {
+			l.Defer(Func(func() {}))
+		}
+		a.wantMode(t, onKernel)
+		a.restAt.Store(-int64(2 * time.Hour))
+		if l.Rest(); a.isSet.Load() != hasEvent {
+			t.Errorf("with a deferred event: %v; the alarm is set: %v", hasEvent, !hasEvent)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"strings"
 	"testing"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
@@ -105,6 +106,32 @@ func TestReceiveError(t *testing.T) {
 		<-c.ended
 		for _, err := range vat.Receive(w.Context(), printing.NewPrinter(printer{}).Scan, printing.PagesFunc) {
 			w.wantError("Scan()", err, exc.Failed, "the feeder is empty")
+		}
+	})
+}
+
+// TestReceiveConfirmsAfterBody shows that the sender succeeds only after the body has run for all values, although a batch doesn't wait
+// for each, and a wrapper drops the last ones.
+func TestReceiveConfirmsAfterBody(t *testing.T) {
+	const pages, wanted = 12, 10
+	withCopier(t, pages, func(w *world, c *copier, remote printing.Printer) {
+		filter := func(take func(context.Context, printing.Page) error) printing.Pages {
+			return printing.PagesFunc(func(ctx context.Context, page printing.Page) error {
+				if page.Number > wanted {
+					return nil
+				}
+				return take(ctx, page)
+			})
+		}
+		got := 0
+		for page, err := range vat.Receive(w.Context(), remote.Scan, filter) {
+			got++
+			if time.Sleep(time.Second); err != nil || len(c.ended) > 0 {
+				w.Fatalf("page %d: %v, or its sender has succeeded during the body", page.Number, err)
+			}
+		}
+		if err := <-c.ended; got != wanted || err != nil {
+			w.Errorf("got %d pages of %d, %v", got, wanted, err)
 		}
 	})
 }
