@@ -73,7 +73,8 @@ func AsStandby() PublishOption {
 	return func(p *publishing) { p.role = append(p.role, names.AsStandby()) }
 }
 
-// Withdraw withdraws a name that this node has published. It also succeeds if there is no such name.
+// Withdraw withdraws a name that this node has published. It also succeeds if there is no such name, or if the node
+// isn't in the group of that name.
 func (n *Node) Withdraw(ctx context.Context, name string) error {
 	_, err := n.registry.Withdraw(ctx, name, n.key.ID())
 	return err

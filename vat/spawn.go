@@ -208,7 +208,7 @@ type owner struct {
 
 	poolSize int32 // 0 unless the actor is a pool
 
-	isNamed, isPermanent, isPrivate, keepsAlive bool
+	isNamed, isPermanent, isPrivate, keepsAlive, isWork bool
 }
 
 // AttachQueue gives the actor its mailbox, before it joins the tree.
@@ -234,6 +234,9 @@ func (o *owner) register(parent Parent, cfg *host.Config) (err error) {
 		intercept(cfg, v.onMethod)
 	}
 	cfg.Owner, o.isNamed, o.isPermanent, o.keepsAlive = o, cfg.Name != "", cfg.IsPermanent, cfg.KeepsAlive
+	if o.isWork = cfg.IsWork; o.isWork {
+		v.k.Stop.CountWork(1) // first, because the actor may stop at once
+	}
 	for name := cfg.Name; ; {
 		if !o.isNamed {
 			name = strconv.FormatUint(v.unnamed.Add(1), 10)
@@ -249,6 +252,7 @@ func (o *owner) register(parent Parent, cfg *host.Config) (err error) {
 		case err == nil:
 			return nil
 		case o.isNamed || !errors.Is(err, actor.ErrNameExists): // Otherwise another actor is named with that number.
+			o.endWork()
 			return spawnError(scope, cfg.Name, err)
 		}
 	}
@@ -286,6 +290,7 @@ func (o *owner) Panicked(m capnp.Method, reason any) {
 
 // Stopped implements host.Owner.
 func (o *owner) Stopped(err error) {
+	o.endWork()
 	if err != nil && err != shutdown.ErrClosing && o.vat.ctx.Err() == nil { // not worth reporting if the vat ends, too
 		o.vat.observers.reportPanic(PanicEvent{Object: o.host.Name(), Reason: err, HasEnded: true, At: time.Now()})
 		o.vat.k.Local.Repeats.Error("object stopped", "object", o.host.Name(), "err", err)

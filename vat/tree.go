@@ -33,6 +33,7 @@ type Node struct {
 	LastFailure string        `json:"lastFailure,omitempty"`
 	FailedAt    time.Time     `json:"failedAt,omitzero"`
 	Running     []RunningCall `json:"running,omitempty"` // the first few
+	HeldBy      []string      `json:"heldBy,omitempty"`  // the peers that have a reference to it
 
 	method rpc.Method // see nameMethods
 }
@@ -167,6 +168,12 @@ func (n Node) line() string {
 
 // details returns the lines below that of the actor.
 func (n Node) details() (lines []string) {
+	if shown := min(len(n.HeldBy), maxHolders); shown > 0 {
+		lines = append(lines, "held by "+strings.Join(n.HeldBy[:shown], ", "))
+		if more := len(n.HeldBy) - shown; more > 0 {
+			lines[0] += fmt.Sprintf(" and %d more", more)
+		}
+	}
 	if n.LastFailure != "" {
 		lines = append(lines, fmt.Sprintf("last failure at %s: %.300s", n.FailedAt.Format(time.DateTime), n.LastFailure))
 	}

@@ -37,6 +37,9 @@ type Config struct {
 	// KeepsAlive makes package vat keep the actor when its last reference is gone: see vat.KeepAlive.
 	KeepsAlive bool
 
+	// IsWork makes a graceful stop of the vat wait for the actor: see vat.AsWork.
+	IsWork bool
+
 	Policy    actors.Policy
 	Admission actors.Admission
 

@@ -1,7 +1,6 @@
-// Command workers shows why handoffs exist. It starts a scheduler and two workers as processes, gets a running job from
-// the scheduler, and reads the job's log straight from its worker. Halfway through, it stops the scheduler.
-//
-// With -listen "", the workers have no address. The scheduler then carries the log, which can't outlast it.
+// Command workers shows why handoffs exist. It starts a scheduler and two workers as processes, and asks the scheduler for three jobs,
+// of which two find room. Then it stops all three processes. The scheduler exits at once. Each worker first runs its job, and streams
+// the log straight to the user.
 package main
 
 //go:generate go run ../../cmd/vatgen workers.capnp
@@ -9,103 +8,73 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"os/exec"
-	"sync"
+	"strings"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
 
+var roles = map[string]func(context.Context, *vatwork.Node) error{"scheduler": serveScheduler, "one": serveWorker, "two": serveWorker}
+
 func main() {
-	listen := flag.String("listen", "127.0.0.1:0", "the first worker's `address`; the second takes a free port on the same host")
-	flag.Parse()
 	slog.SetLogLoggerLevel(slog.LevelWarn)
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	if flag.NArg() > 0 { // A child process stops when its input is closed.
-		go func() { _, _ = io.Copy(io.Discard, os.Stdin); stop() }()
+	if len(os.Args) < 3 {
+		runUser(ctx)
+		return
 	}
-	switch flag.Arg(0) {
-	case "scheduler":
-		runScheduler(ctx, flag.Arg(1), flag.Args()[2:])
-	case "worker":
-		runWorker(ctx, flag.Arg(1), flag.Arg(2), flag.Arg(3))
-	default:
-		if !runUser(ctx, *listen) {
-			os.Exit(1)
-		}
-	}
+	go func() { _, _ = io.Copy(io.Discard, os.Stdin); stop() }() // A child process stops when its input is closed.
+	node := join(ctx, os.Args[1], os.Args[2], os.Args[3])
+	check(roles[node.Name()](ctx, node))
+	check(node.Run(ctx))
 }
 
-// runUser returns false if a worker can't start. That worker has printed the reason.
-func runUser(ctx context.Context, listen string) (ok bool) {
-	dir := must(os.MkdirTemp("", "workers"))
+// join starts a node. On one machine, the nodes of a cluster find each other.
+func join(ctx context.Context, cluster, dir, name string) *vatwork.Node {
+	return must(vatwork.Start(ctx, vatwork.Config{Cluster: cluster, Name: name, Data: dir + "/" + name}))
+}
+
+func runUser(ctx context.Context) {
+	cluster, dir := "workers-"+strings.ToLower(rand.Text()), must(os.MkdirTemp("", "workers"))
 	defer os.RemoveAll(dir)
-	check(os.WriteFile(dir+"/gossip.key", []byte((rand.Text() + rand.Text())[:42]+"A="), 0o600)) // 32 bytes in base64
-	id := func(name string) string { return string(must(transport.LoadIdentity(dir + "/" + name + ".pem")).ID()) }
-	node, stopScheduler := start(dir, "scheduler", id("user"), id("one"), id("two"))
-	defer stopScheduler()
-	for _, name := range []string{"one", "two"} {
-		status, stopWorker := start(dir, "worker", name, node, listen)
-		defer stopWorker()
-		if status != "connected" {
-			return false
-		}
-		if host, _, err := net.SplitHostPort(listen); err == nil { // Two workers can't share a port.
-			listen = net.JoinHostPort(host, "0")
-		}
+	node := join(ctx, cluster, dir, "user")
+	defer func() { check(node.Close()) }()
+	children, inputs := map[string]*exec.Cmd{}, []io.Closer{}
+	for name := range roles {
+		cmd := exec.Command(must(os.Executable()), cluster, dir, name)
+		cmd.Stderr, children[name], inputs = os.Stderr, cmd, append(inputs, must(cmd.StdinPipe()))
+		check(cmd.Start())
 	}
 
-	client := must(vatwork.Dial(ctx, vatwork.ClientConfig{Key: dir + "/user.pem", Nodes: []string{node}}))
-	defer client.Close()
-	var job Job
-	check(vat.Retry(ctx, func() error {
-		job = vatwork.Find[Runner](client, "builds").Start(ctx, "app")
-		return job.Resolve(ctx)
-	}))
-	received, lines, size := make(chan string, steps), 0, 0
-	go func() {
-		defer close(received)
-		for line, err := range vat.Receive(ctx, job.Log, ReaderFunc) {
-			if err != nil {
-				fmt.Println("the log was cut off:", err)
-				return
-			}
-			received <- line
-		}
-	}()
-	for line := range received {
-		fmt.Println(line)
-		lines, size = lines+1, size+len(line)
-		if lines == steps/2 {
-			stopScheduler()
-			fmt.Println("the scheduler has exited")
-		}
+	builds, jobs := vatwork.Find[Runner](node, "builds"), make([]Job, 2)
+	for i, target := range []string{"app", "docs"} {
+		check(vat.Retry(ctx, func() error { // until a worker with room has started
+			jobs[i] = builds.Reserve(ctx, target)
+			return jobs[i].Resolve(ctx)
+		}))
 	}
-	fmt.Printf("the scheduler carried %s of the log's %d bytes\n", stopScheduler(), size)
-	return true
-}
+	fmt.Println("a third job:", builds.Reserve(ctx, "tests").Resolve(ctx))
 
-// start runs this program in another role. It returns the child's first line of output, and stop returns its second.
-func start(dir string, args ...string) (first string, stop func() string) {
-	cmd := exec.Command(must(os.Executable()), args...)
-	cmd.Dir, cmd.Stderr = dir, os.Stderr
-	in, out := must(cmd.StdinPipe()), must(cmd.StdoutPipe())
-	check(cmd.Start())
-	must(fmt.Fscanln(out, &first))
-	return first, sync.OnceValue(func() (second string) {
+	for _, in := range inputs {
 		check(in.Close())
-		_, _ = fmt.Fscanln(out, &second) // Workers print none.
-		check(cmd.Wait())
-		return second
-	})
+	}
+	check(children["scheduler"].Wait())
+	fmt.Println("the scheduler has exited, and the workers are stopping")
+	for _, job := range jobs {
+		for line, err := range vat.Receive(ctx, job.Run, ReaderFunc) {
+			fmt.Println(must(line, err))
+		}
+		job.Release()
+	}
+	check(children["one"].Wait())
+	check(children["two"].Wait())
+	fmt.Println("the workers have exited")
 }
 
 func must[T any](x T, err error) T { check(err); return x }

@@ -2,44 +2,45 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"os"
-	"regexp"
+	"sync"
 	"time"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/vat"
 )
 
-const steps = 6
-
-var logLine = regexp.MustCompile(`building \w+: step \d of \d`)
-
-// build starts a job, which keeps its log for readers that come late.
-func build(ctx context.Context, target string) (Job, error) {
-	lines := &vat.Topic[string]{Keep: steps}
-	go func() {
-		defer lines.Close(nil)
-		for i := range steps {
-			time.Sleep(300 * time.Millisecond)
-			lines.Publish(fmt.Sprintf("building %s: step %d of %d", target, i+1, steps))
+// serveWorker joins the group of workers, with room for one job.
+func serveWorker(ctx context.Context, node *vatwork.Node) error {
+	var slot sync.Mutex
+	return vatwork.Publish(ctx, node, "workers", RunnerFunc(func(ctx context.Context, target string) (Job, error) {
+		if !slot.TryLock() {
+			return Job{}, vat.Refuse(errors.New("no free slot"))
 		}
-	}()
-	job := JobFunc(func(ctx context.Context, r Reader) error { return lines.Subscribe(ctx, r.Line) })
-	return vat.Give(ctx, job), nil
+		j := job{node.Name(), target, slot.Unlock}
+		x, err := vat.Spawn[Job](node.Vat(), JobMethods, func() JobServer { return j }, vat.AsWork())
+		if err != nil {
+			slot.Unlock()
+		}
+		return vat.Give(ctx, x), err
+	}), vatwork.InGroup())
 }
 
-func runWorker(ctx context.Context, name, node, listen string) {
-	client, err := vatwork.Dial(ctx, vatwork.ClientConfig{Name: name, Key: name + ".pem", Nodes: []string{node}, Listen: listen})
-	if err != nil {
-		fmt.Fprintf(os.Stderr, "worker %s: %v\n", name, err)
-		fmt.Println("failed")
-		return
-	}
-	client.Vat().AddSchemas(RegisterSchema)
-	fmt.Println("connected")
-	for gate := vatwork.Find[Gate](client, "gate"); ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-		client.Vat().Logger().Info("the registration has ended", "err", gate.Register(ctx, RunnerFunc(build)))
-	}
-	check(client.Close())
+// A job is an actor that occupies its worker's slot until its holder releases it.
+type job struct {
+	worker, target string
+	freeSlot       func()
 }
+
+func (j job) Run(ctx context.Context, log Reader) error {
+	for step := 1; step <= 3; step++ {
+		time.Sleep(200 * time.Millisecond)
+		if err := log.Line(ctx, fmt.Sprintf("%s builds %s: step %d of 3", j.worker, j.target, step)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j job) Shutdown() { j.freeSlot() }

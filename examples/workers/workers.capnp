@@ -2,10 +2,6 @@
 
 interface Reader { line @0 (text :Text) -> stream; }
 
-interface Job { log @0 (reader :Reader); } # returns when the job has ended
+interface Job { run @0 (log :Reader); } # returns when the job has ended
 
-interface Runner { start @0 (target :Text) -> (job :Job); } # a worker, or the scheduler in front of them
-
-interface Gate { register @0 (worker :Runner); } # runs for as long as the worker is registered
-
-interface Scheduler extends(Gate, Runner) {}
+interface Runner { reserve @0 (target :Text) -> (job :Job); } # a worker, or the scheduler in front of them

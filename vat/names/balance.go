@@ -18,9 +18,8 @@ import (
 // or 12 members.
 const balancedOver = 12
 
-// FindBalanced is like [Find], but spreads calls round-robin over a group's active members. Each vat uses up to 12
-// members, and different vats use different ones. Calls are unordered. An object returned by a call stays on the member
-// that returned it. One-way messages skip members that have used up their share of the mailbox limit.
+// FindBalanced is like [Find], but sends each call to the least busy of a group's active members, and to the next one if that refuses
+// it: see vatwork.FindBalanced. Each vat uses up to 12 members, and different vats use different ones.
 func FindBalanced[C ref.Kind](v *vat.Vat, directory func() Directory, name string) C {
 	if CheckName(name) != nil {
 		return Find[C](v, directory, name) // whose calls fail
@@ -34,6 +33,8 @@ func FindBalanced[C ref.Kind](v *vat.Vat, directory func() Directory, name strin
 		b.finders[i], b.refs[i] = f, member
 	}
 	b.group.At = func(slot uint8) graph.Destination { return b.destination(int(slot) - 1) }
+	b.group.IDAt, b.group.Slots = b.idAt, balancedOver
+	b.group.IsForming.Store(true)
 	b.relay.SetGroup(&b.group)
 	b.connection.finders = b.finders[:]
 	for _, f := range b.finders {
@@ -51,12 +52,12 @@ type balancer struct {
 	finders    [balancedOver]*finder
 	refs       [balancedOver]ref.Ref // of finders; owned
 	last       atomic.Uint32         // counts calls
-	group      flow.Group            // chooses the members for this vat's one-way messages and stream items
+	group      flow.Group            // has the members, among which the relay chooses
 
 	updating sync.Mutex // held by update, so that an older state never replaces a newer one
 }
 
-// next returns the destination for the next call, on the loop. It prefers references with a host.
+// next returns the destination for a message that has no member yet, on the loop. It prefers references with a host.
 func (b *balancer) next() graph.Destination {
 	first := int(b.last.Add(1) % balancedOver)
 	for i := range balancedOver {
@@ -73,12 +74,21 @@ func (b *balancer) destination(i int) graph.Destination {
 	return engine.RefIn(b.refs[i]).DestinationFor(b.relay.Engine())
 }
 
+// idAt implements flow.Group.IDAt.
+func (b *balancer) idAt(slot uint8) string {
+	if id := b.finders[slot-1].member.Load(); id != nil {
+		return *id
+	}
+	return ""
+}
+
 // update sets the connection of the balanced reference after one of its finders has a new connection.
 func (b *balancer) update() {
 	b.updating.Lock()
 	defer b.updating.Unlock()
 	var all Connection
 	var members []flow.Member
+	isForming := false
 	for i, f := range b.finders {
 		id := f.member.Load()
 		if id != nil && !slices.ContainsFunc(members, func(m flow.Member) bool { return m.ID == *id }) {
@@ -86,13 +96,15 @@ func (b *balancer) update() {
 		}
 		now, _ := f.connection.get()
 		all.Nodes = append(all.Nodes, now.Nodes...)
-		all.Err = now.Err
+		all.Err, isForming = now.Err, isForming || now.Err == errLooking
 	}
 	slices.Sort(all.Nodes)
 	if all.Nodes = slices.Compact(all.Nodes); len(all.Nodes) > 0 {
 		all.Err = nil
 	}
-	b.group.SetMembers(members)
+	if b.group.SetMembers(members); b.group.IsForming.Swap(isForming) {
+		b.group.Changed()
+	}
 	b.relay.Explain(all.Err)
 	b.connection.set(all)
 }

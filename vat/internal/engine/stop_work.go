@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/internal/core/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -141,6 +142,24 @@ func (e *Engine) Queued(box *mailbox.Mailbox) iter.Seq[Work] {
 			}
 		})
 	}
+}
+
+// A Worker is the host.Owner of an actor that a stop may have to wait for.
+type Worker interface{ IsWork() bool }
+
+// IsWork reports whether h, which may be nil, was spawned with vat.AsWork.
+func IsWork(h *host.Host) bool {
+	if h == nil {
+		return false
+	}
+	w, ok := h.Owner().(Worker)
+	return ok && w.IsWork()
+}
+
+// LeadsToWork implements session.Drainer.
+func (e *Engine) LeadsToWork(d graph.Destination) bool {
+	b := bindingAt(session.Behind(d, nil))
+	return b != nil && IsWork(b.host())
 }
 
 // WatchMailbox selects the mailbox for Stopper.Emptied. It replaces the previous one.

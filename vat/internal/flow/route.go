@@ -69,7 +69,7 @@ func routeOf(d graph.Destination, isSending bool, stream uint32) Route {
 		r.name, r.expectsHost = cmp.Or(r.name, f.Name), f.ExpectsHost
 		if f.To == nil {
 			r.isHolding, r.distributes = !f.Distributes, f.Distributes
-			r.group, r.members = f.Group, f.Group.list()
+			r.group, r.members = f.Group, f.Group.Members()
 			break
 		}
 		d, r.IsPlain = f.To, r.IsPlain && f.IsPlain

@@ -48,7 +48,7 @@ func (w *withheld) Put(msg graph.Message) {
 	if outer.charge != nil { // as in Membrane.begin
 		delete(outer.charge.session.forgotten, outer)
 	}
-	outer.call, outer.source, outer.charge, outer.isWithheld, outer.holdsParts = nil, &w.inner, nil, true, true
+	outer.call, outer.source, outer.charge, outer.holdsParts = nil, &w.inner, nil, true
 	call.Content, call.Caps, call.Owner = nil, nil, nil
 	outer.observe(w)
 	w.inner.enter()
@@ -91,7 +91,7 @@ func (w *withheld) update() {
 		w.finish()
 	case inner.state != responseReturned:
 		if verdict == streams.Complete {
-			w.leadParts()
+			outer.leadParts(&w.inner)
 		}
 	case verdict != streams.Pending, inner.failure != nil && !w.mayBeOfItem(inner.failure):
 		w.finish()
@@ -104,16 +104,15 @@ func (w *withheld) mayBeOfItem(e *rpc.Exception) bool {
 	return w.call.Caller.Stream != 0 && !w.link.Passes() && !e.IsNotRun() && !streams.IsMoved(e)
 }
 
-// leadParts lets pipelined calls follow the call.
-func (w *withheld) leadParts() {
-	outer := w.outer
-	if !outer.holdsParts {
+// leadParts lets the calls that are pipelined on r follow inner, its source.
+func (r *Response) leadParts(inner *Response) {
+	if !r.holdsParts {
 		return
 	}
-	outer.holdsParts = false
-	for _, p := range outer.parts {
+	r.holdsParts = false
+	for _, p := range r.parts {
 		if p.ref.State() == graph.Held {
-			p.ref.Become(w.inner.At(p.path))
+			p.ref.Become(inner.At(p.path))
 		}
 	}
 }
@@ -131,7 +130,7 @@ func (w *withheld) finish() {
 		w.inner.Release()
 		return
 	}
-	w.leadParts()
+	outer.leadParts(&w.inner)
 	outer.take(&w.inner)
 }
 

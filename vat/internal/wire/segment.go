@@ -33,6 +33,28 @@ func CopySegment(segment []byte) *Content {
 	return (*Content)(&a.msg)
 }
 
+// Clone returns a copy of c with its marks, or nil if c can't be read. The caller should release it.
+func (c *Content) Clone() *Content {
+	var segment []byte
+	if arenaOf(c) != nil {
+		segment = c.Segment()
+	} else if flat, err := c.Flat(); err == nil {
+		segment = flat
+	} else {
+		return nil
+	}
+	clone := CopySegment(segment)
+	clone.copyMarks(c)
+	return clone
+}
+
+func (c *Content) copyMarks(from *Content) {
+	if a, isMarked := from.Arena.(*markedArena); isMarked {
+		*c.EditMarks() = slices.Clone(a.marks)
+		c.NoteDropped(a.dropped)
+	}
+}
+
 // Overwrite makes c, which has only a root struct of the same size, a copy of from, with its marks. Both were made here.
 func (c *Content) Overwrite(from *Content) error {
 	segment := from.Segment()
@@ -40,10 +62,7 @@ func (c *Content) Overwrite(from *Content) error {
 		return err
 	}
 	copy(c.Segment(), segment)
-	if a, isMarked := from.Arena.(*markedArena); isMarked {
-		*c.EditMarks() = slices.Clone(a.marks)
-		c.NoteDropped(a.dropped)
-	}
+	c.copyMarks(from)
 	return nil
 }
 
