@@ -103,7 +103,7 @@ func TestNestedWriteIsRefused(t *testing.T) {
 	}, "file")
 }
 
-// TestNestedOneWayWriteIsRefused sends the credit one-way, directly and through an actor. Each refusal is a dead letter.
+// TestNestedOneWayWriteIsRefused sends the credit one-way, directly and through an actor. The first fails at once, and the second is a dead letter.
 func TestNestedOneWayWriteIsRefused(t *testing.T) {
 	atDepots(t, func(d *depot) {
 		credit := d.script(addOne)
@@ -112,12 +112,13 @@ func TestNestedOneWayWriteIsRefused(t *testing.T) {
 		}))
 		defer actor.Release()
 		method, _ := runTwice(func(ctx context.Context) error {
-			return cmp.Or(d.at("payee").Run(vat.OneWay(ctx), credit), actor.Run(vat.OneWay(ctx), credit))
+			fixture.WantError(d.T, d.at("payee").Run(vat.OneWay(ctx), credit), "use saved.Send")
+			return actor.Run(vat.OneWay(ctx), credit)
 		})
 		d.remind("payer", method)
 		time.Sleep(5 * time.Second)
-		if d.wantCents("payee", 0); d.host().Vat().DeadLetters() != 4 {
-			d.Errorf("there are %d dead letters, want 4", d.host().Vat().DeadLetters())
+		if d.wantCents("payee", 0); d.host().Vat().DeadLetters() != 2 {
+			d.Errorf("there are %d dead letters, want 2", d.host().Vat().DeadLetters())
 		}
 	}, "file")
 }

@@ -7,15 +7,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxResend is the longest pause before unacknowledged bytes are sent again. By default, Linux doubles the pause each
-// time, to two minutes, so a connection that was cut for 20 seconds could stay silent for as long after that.
-const maxResend = 2 * time.Second
+// maxResend returns the longest pause before unacknowledged bytes are sent again. By default, Linux doubles the pause each
+// time, to two minutes, so a connection that was cut for 20 seconds could stay silent for as long after that. A shorter pause than this
+// would break the connection before giveUp if the machine's own link is down, because Linux then tries only 15 times.
+func maxResend(giveUp time.Duration) time.Duration {
+	return min(max(giveUp/10, 2*time.Second), 2*time.Minute)
+}
 
 // limitSilence sets maxResend, which Linux before 6.15 does not know. It also breaks the connection when sent bytes
 // stay unacknowledged for giveUp. Linux sends no probes meanwhile, and would send the bytes again for a quarter of an hour.
-// The options belong together: with maxResend alone, Linux gives up after half a minute.
 func limitSilence(sock syscall.Conn, giveUp time.Duration) {
-	setTCP(sock, unix.TCP_RTO_MAX_MS, maxResend)
+	setTCP(sock, unix.TCP_RTO_MAX_MS, maxResend(giveUp))
 	setTCP(sock, unix.TCP_USER_TIMEOUT, giveUp)
 }
 

@@ -47,8 +47,8 @@ func TestResend(t *testing.T) {
 			if errors.Is(err, unix.ENOPROTOOPT) {
 				t.Skip("skipped: Linux before 6.15 has no such option")
 			}
-			if got := time.Duration(pause) * time.Millisecond; (got == maxResend) == (c == unprobed) || err != nil {
-				t.Errorf("%s: %v, %v, want %v only with probes", name, got, err, maxResend)
+			if got := time.Duration(pause) * time.Millisecond; (got == 6*time.Second) == (c == unprobed) || err != nil {
+				t.Errorf("%s: %v, %v, want a tenth of the minute of silence only with probes", name, got, err)
 			}
 		})
 		if err != nil {

@@ -17,7 +17,7 @@ type Session struct {
 	IsOpen bool   // there is a connection, or was until recently
 	Queued int    // bytes waiting to be sent
 
-	Sent, Received uint64 // calls, so far
+	Sent, Received uint64 // calls so far, without pings and the polling of dashboards
 	Usage          []Usage
 }
 

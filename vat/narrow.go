@@ -153,7 +153,7 @@ func (g *Grant) ask(ctx context.Context, object ref.Ref, t terms) (narrowed ref.
 //
 // Revoke takes a round trip to the nodes that calls have reached, also by [Tail]. If one has crashed or is cut off, Revoke waits until
 // its permit has run out, for less than 15 seconds. It fails as disconnected if the vat that checks the reference can't be reached or
-// is stopping, so call it in [Retry]. It also does for up to two minutes after a call was lost at a peer that takes no permits, such as
+// is stopping, so call it in [Retry]. It also does for about two minutes after a call was lost at a peer that takes no permits, such as
 // a two-party peer.
 //
 // A method should call [Go] first. Otherwise Revoke fails as disconnected once it has kept the object's other callers waiting for half
@@ -213,6 +213,8 @@ type Narrowed struct {
 	Holders []transport.VatID // peers that hold it, or a reference obtained through it
 	Methods []string          // as named by By; empty means all
 	Expires time.Time         // zero means never
+	Since   time.Time         // when it was narrowed
+	Object  string            // the ID of its actor, or the interface of a plain object; "" if the vat doesn't know
 }
 
 // Narrowed returns the narrowed references that v checks, sorted by ID. For one at another member, it has an entry while v hosts
@@ -221,7 +223,7 @@ func (v *Vat) Narrowed() (all []Narrowed) {
 	_, holders := v.k.Holders()
 	v.k.Local.Loop.Run(func() {
 		for g := range v.k.Guards.Active {
-			n := Narrowed{ID: g.ID, By: g.By, Holders: holders[g], Expires: g.Until}
+			n := Narrowed{ID: g.ID, By: g.By, Holders: holders[g], Expires: g.Until, Since: g.Since, Object: g.Object}
 			for _, m := range g.Methods {
 				n.Methods = append(n.Methods, m.MethodName)
 			}

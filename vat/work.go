@@ -10,7 +10,7 @@ import (
 // Refuse returns the error with which a method or a server interceptor declines a call before it has done anything:
 //
 //	if w.running >= w.slots {
-//		return Job{}, vat.Refuse(errors.New("no free slot"))
+//		return Job{}, vat.Refuse(errors.New("the worker is busy"))
 //	}
 //
 // The call fails as overloaded, with [NotRun] and with the text and codes of reason, so it is safe to retry. A reference from

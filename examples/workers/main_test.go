@@ -18,7 +18,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestJobsOutlastSchedulerAndStop(t *testing.T) {
-	const want = `^a third job: .*no free slot.*\nthe scheduler has exited.*\n` +
+	const want = `^a third job: .*the worker is busy.*\nthe scheduler has exited.*\n` +
 		`((one builds app.*\n){3}(two builds docs.*\n){3}|(two builds app.*\n){3}(one builds docs.*\n){3})the workers have exited\n$`
 	cmd := exec.CommandContext(t.Context(), must(os.Executable()))
 	cmd.Stderr = t.Output()

@@ -16,7 +16,7 @@ func serveWorker(ctx context.Context, node *vatwork.Node) error {
 	var slot sync.Mutex
 	return vatwork.Publish(ctx, node, "workers", RunnerFunc(func(ctx context.Context, target string) (Job, error) {
 		if !slot.TryLock() {
-			return Job{}, vat.Refuse(errors.New("no free slot"))
+			return Job{}, vat.Refuse(errors.New("the worker is busy"))
 		}
 		j := job{node.Name(), target, slot.Unlock}
 		x, err := vat.Spawn[Job](node.Vat(), JobMethods, func() JobServer { return j }, vat.AsWork())

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 
 	"capnproto.org/go/capnp/v3"
@@ -170,3 +171,18 @@ func TestOrdinaryValues(t *testing.T) {
 		t.Errorf("gob: %#v, %v", plain, err)
 	}
 }
+
+// TestMarksBeyondLimitNameTheCause passes on a list that fits into a message only without its marks.
+func TestMarksBeyondLimitNameTheCause(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		host := sim.Start("host", func(c *vatwork.Config) { c.Limits.MessageBytes = 1 << 20 })
+		check(vatwork.Publish(t.Context(), host, "office", older.NewOffice(echoOffice{})))
+		letter := newer.Letter{Stamps: slices.Repeat([]newer.Stamp{{Year: 1}}, 30_000)}
+		_, err := vatwork.Find[newer.Office](sim.Start("caller"), "office").Pass(t.Context(), letter)
+		wantError(t, err, "only mark fields of a newer schema")
+	})
+}
+
+type echoOffice struct{ older.OfficeServer }
+
+func (echoOffice) Pass(_ context.Context, x older.Letter) (older.Letter, error) { return x, nil }

@@ -269,3 +269,29 @@ func TestWithdrawAfterLeavingGroup(t *testing.T) {
 		}
 	})
 }
+
+func TestFailingMemberAttractsNoCalls(t *testing.T) {
+	simulateGroup(t, func(g *group) {
+		var asked record
+		pool := g.addPickers(func(ctx context.Context, at *vatwork.Node) (Worker, error) {
+			if asked.add(at); at.Name() != "c" {
+				vat.Go(ctx)
+				time.Sleep(10 * time.Millisecond)
+				return Worker{}, nil
+			}
+			return Worker{}, errors.New("the database is down")
+		}, "a", "b", "c")
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				for range 75 {
+					_ = pool.Pick(g.Context()).Resolve(g.Context())
+				}
+			})
+		}
+		wg.Wait()
+		if n := strings.Count(asked.take(), "c"); n > 210 {
+			g.Errorf("the failing member of three has got %d of 600 calls", n)
+		}
+	})
+}

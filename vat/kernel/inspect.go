@@ -76,6 +76,22 @@ func (v *Vat) Identify(x engine.Boxed) (_ ObjectID, actor string) {
 	return r.ObjectID(), actor
 }
 
+// SetPolls leaves the calls for which isPoll returns true out of vat.Session's counts. isPoll runs in turns.
+func (v *Vat) SetPolls(isPoll func(interfaceID uint64, ordinal uint16) bool) {
+	v.Local.Loop.Run(func() { v.Core.IsPoll = func(m rpc.Method) bool { return isPoll(m.Interface, m.Ordinal) } })
+}
+
+// NarrowedObjects returns the object behind each vat.Narrowed, by its ID. It is zero for an object of a peer.
+func (v *Vat) NarrowedObjects() map[string]ObjectID {
+	all := map[string]ObjectID{}
+	v.Local.Loop.Run(func() {
+		for g := range v.Guards.Active {
+			all[g.ID] = g.ObjectID
+		}
+	})
+	return all
+}
+
 // EachHeld calls f, in turns, for each reference between v and a peer, until f returns false.
 func (v *Vat) EachHeld(f func(session.Held) (goesOn bool)) {
 	var sessions []*session.Session

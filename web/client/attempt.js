@@ -179,7 +179,8 @@ function referencesIn(value, found = [], seen = new Set()) {
     found.push(value)
   } else if (value && typeof value === "object" && !ArrayBuffer.isView(value) && !seen.has(value)) {
     seen.add(value)
-    Object.values(value).forEach(x => referencesIn(x, found, seen))
+    const parts = value instanceof Map || value instanceof Set ? [...value] : Object.values(value)
+    parts.forEach(x => referencesIn(x, found, seen))
   }
   return found
 }

@@ -42,4 +42,6 @@ type RecordedCall struct {
 type Label interface {
 	// NeedsProbe reports whether only a call can tell that the relay has a host.
 	NeedsProbe() bool
+	// IsDurable reports whether the relay is known to lead to a durable object.
+	IsDurable() bool
 }

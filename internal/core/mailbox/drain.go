@@ -24,15 +24,13 @@ func (m *Mailbox) Each(f func(x *Entry, count int, at Place)) {
 	}
 }
 
-// WithdrawSeries is like Withdraw for all queued series that match. It splits them, and returns the Work of their messages,
+// WithdrawSeries is like Withdraw for the queued series with a tag that match. It splits them, and returns the Work of their messages,
 // which never get a turn. matches runs under the mailbox's lock.
-func (m *Mailbox) WithdrawSeries(matches func(*Entry) bool) (works []any) {
+func (m *Mailbox) WithdrawSeries(tag uint32, tagOf Tagger, matches func(*Entry) bool) (works []any) {
 	var after []afterwards
 	m.messages.mu.Lock()
-	for x := m.queue.head; x != nil; {
-		s := x
-		x = x.next
-		if !s.isSeries || !matches(s) {
+	for _, s := range m.taggedLocked(tag, tagOf) {
+		if s.place != queued || !s.isSeries || !matches(s) {
 			continue
 		}
 		for range s.amount().Count {

@@ -41,6 +41,7 @@ type Mailbox struct {
 	queue    list
 	current  *Entry
 	detached list
+	tags     *tagIndex // usually nil
 	overload *overload // nil unless a call has waited long since the mailbox was last empty
 
 	queued, direct, credited, unlimited, callbacks int32 // direct counts messages of the kind Message
@@ -196,6 +197,7 @@ func (m *Mailbox) admitLocked(k Kind, n Amount) error {
 func (m *Mailbox) enqueueLocked(x, prev, next *Entry) (duty Duty) {
 	m.queue.insert(x, prev, next)
 	x.place, m.queued = queued, m.queued+1+x.more
+	m.tags.add(x)
 	if x.more > 0 || m.isRunning && x.Kind != Chore {
 		duty = m.watchLocked()
 	}
@@ -253,6 +255,7 @@ func (m *Mailbox) Again(x *Entry, split func(work any) (bytes uint32)) bool {
 	if bytes == 0 {
 		return false
 	}
+	m.untagLocked(x)
 	m.freeLocked(x.Kind, x.amount()) // s is left, so nothing has to happen afterwards.
 	x.Bytes = bytes
 	m.splitLocked(s, x)
@@ -267,6 +270,7 @@ func (m *Mailbox) splitLocked(s, x *Entry) {
 	if s.more == 0 {
 		m.queue.remove(s)
 		s.place = outside
+		m.untagLocked(s)
 	} else {
 		s.more--
 	}
@@ -278,6 +282,7 @@ func (m *Mailbox) Detach(x *Entry) {
 	defer m.messages.mu.Unlock()
 	if x.place == current {
 		x.place, m.current = detached, nil
+		m.tags.add(x)
 		m.detached.insert(x, m.detached.tail, nil)
 	}
 }
@@ -344,6 +349,7 @@ func (m *Mailbox) finishLocked(x *Entry) afterwards {
 		m.detached.remove(x)
 	}
 	x.place = outside
+	m.untagLocked(x)
 	return m.freeLocked(x.Kind, x.amount())
 }
 

@@ -113,3 +113,33 @@ func TestClose(t *testing.T) {
 		t.Errorf("closed %d times, and Put() = %v", closed, err)
 	}
 }
+
+func TestTaggedEntriesAreIndexedOnce(t *testing.T) {
+	const entries = 50
+	m, looks := newBox(2*entries, nil), 0
+	tagOf := func(x *Entry) uint32 { looks++; return x.Tag }
+	var all []*Entry
+	add := func(tag uint32) {
+		all = append(all, &Entry{Kind: Call, Tag: tag})
+		if _, err := m.Put(all[len(all)-1]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	count := func(tag uint32) (n int) {
+		m.EachTagged(tag, tagOf, func(*Entry, int) { n++ })
+		return n
+	}
+	for tag := range uint32(entries) {
+		add(tag + 1)
+	}
+	for i := range uint32(entries) {
+		add(i + 1)
+		before := count(i + 1)
+		if m.Done(all[i]); before != 2 || count(i+1) != 1 {
+			t.Fatalf("the tag %d has %d entries, and then %d", i+1, before, count(i+1))
+		}
+	}
+	if looks > 3*entries {
+		t.Errorf("%d entries were looked at %d times", 2*entries, looks)
+	}
+}

@@ -121,7 +121,7 @@ func TestStuckCallInBrowser(t *testing.T) {
 	<-greetLater(t.Context(), m.bots, "panic")
 	w.Do(chromedp.Navigate(web.URL), chromedp.SendKeys("input[name=token]", "secret"))
 	follow(w, "form button")
-	follow(w, `nav a[href="/actors"]`)
+	follow(w, `nav a[href="actors"]`)
 	w.WaitFor("No call is running", "1 restart", "index out of range [9]")
 
 	stuck := greetLater(t.Context(), m.board, "hang")
@@ -144,7 +144,7 @@ func TestStuckCallInBrowser(t *testing.T) {
 	click(w, ".actions summary")
 	w.Shoot("restarted")
 	follow(w, ".actions button.danger")
-	w.WaitFor("No actor has the ID")
+	w.WaitFor("No running actor has")
 	if _, err := m.bots.Greet(t.Context(), ""); err == nil || !strings.Contains(err.Error(), "has stopped") {
 		t.Errorf("a call on the stopped actor = %v", err)
 	}

@@ -250,3 +250,7 @@ func TestLargeClusterInBrowser(t *testing.T) {
 	w.Do(chromedp.Navigate(web.URL + "/?find=node-42"))
 	w.WaitFor("node-42\tnode-43") // because node-42 is asked now
 }
+
+func (neighbour) Object(context.Context, string, []byte) (insightapi.ObjectState, error) {
+	return insightapi.ObjectState{}, nil
+}

@@ -47,6 +47,7 @@ type loss struct {
 	Names  []string
 	At     time.Time     // when the first one was lost
 	Within time.Duration // until the last one was
+	Heard  time.Time     // when a lone member last answered this page; zero if the page wasn't open then
 }
 
 // sameLoss is how close together failures count as one loss. Gossip finds them one after the other.
@@ -68,13 +69,7 @@ func (p *Page) clusterView(r *http.Request) any {
 		sessions[x.Peer] = x
 	}
 	row := func(m cluster.Member) memberRow {
-		rates := latest.rates[m.ID]
-		for _, told := range answers[m.ID].sessions { // The member's own count leaves out the calls of its page.
-			if told.Peer == string(p.cfg.ID) {
-				rates.Received = float64(told.Sent)
-			}
-		}
-		return memberRow{m, sessions[m.ID], rates, latest.trips[m.ID].Took, m.ID == p.cfg.ID, answers[m.ID].latest == answerSilent, ""}
+		return memberRow{m, sessions[m.ID], latest.rates[m.ID], latest.trips[m.ID].Took, m.ID == p.cfg.ID, answers[m.ID].latest == answerSilent, ""}
 	}
 	known := map[transport.VatID]cluster.Member{}
 	var failed []cluster.Member
@@ -100,6 +95,10 @@ func (p *Page) clusterView(r *http.Request) any {
 	d.Map, d.MoreNodes = newMap(d.Members, pairs, apart)
 	failed = slices.DeleteFunc(failed, func(m cluster.Member) bool { return slices.Contains(apart, pairOf(m.ID, p.cfg.ID)) })
 	d.Lost = losses(failed)
+	for i, l := range d.Lost {
+		at := slices.IndexFunc(failed, func(m cluster.Member) bool { return m.Name == l.Names[0] })
+		d.Lost[i].Heard = latest.trips[failed[at].ID].Heard
+	}
 	d.IsCutOff = d.Alive == 1 && len(d.Lost) > 0 && len(d.Lost[0].Names) > 1
 	d.IsLarge = len(d.Members) > maxPlaces
 	d.Members = slices.DeleteFunc(d.Members, func(m memberRow) bool { return !matches(d.Search, m.Name) })

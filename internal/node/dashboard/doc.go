@@ -16,7 +16,7 @@
 // Identical running calls, such as a crowd's subscriptions, share one row with their count. A reference to a durable
 // object shows the grant that it leads through, and a search finds the grant's name. The view of durable objects lists
 // each store's kinds, nodes and shards, and each node's active objects, undelivered messages and most overdue reminder.
-// Its figures are a few seconds old. Of a node that hides its activity, it shows only the
+// A search there asks the node of one object, which reads it from the database each second, and doesn't activate it. The figures are a few seconds old. Of a node that hides its activity, it shows only the
 // kinds and shards.
 //
 // # Reading the code

@@ -38,7 +38,7 @@ func (p *Page) guard(next http.Handler) http.Handler {
 		case p.cfg.Token == "":
 			http.Error(w, "this dashboard requires a client certificate", http.StatusUnauthorized)
 		default:
-			p.askToken(w, http.StatusUnauthorized, "", r.URL.RequestURI())
+			p.askToken(w, r, http.StatusUnauthorized, "", r.URL.RequestURI())
 		}
 	})
 }
@@ -61,11 +61,9 @@ func (p *Page) isAllowed(r *http.Request) bool {
 	if p.cfg.Token == "" {
 		return false
 	}
-	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
-		return isSame(strings.TrimSpace(token), p.cfg.Token)
-	}
-	c, err := r.Cookie(p.cookieName())
-	return err == nil && isSame(c.Value, p.cookie())
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ") // It may be a proxy's.
+	return strings.EqualFold(scheme, "Bearer") && isSame(strings.TrimSpace(token), p.cfg.Token) ||
+		slices.ContainsFunc(r.CookiesNamed(p.cookieName()), func(c *http.Cookie) bool { return isSame(c.Value, p.cookie()) })
 }
 
 func isSame(a, b string) bool {
@@ -76,7 +74,7 @@ func isSame(a, b string) bool {
 // enter sets the cookie in a browser that sends the token.
 func (p *Page) enter(w http.ResponseWriter, r *http.Request) {
 	if p.cfg.Token == "" || !isSame(strings.TrimSpace(r.PostFormValue("token")), p.cfg.Token) {
-		p.askToken(w, http.StatusForbidden, "Wrong token.", r.PostFormValue("next"))
+		p.askToken(w, r, http.StatusForbidden, "Wrong token.", r.PostFormValue("next"))
 		return
 	}
 	p.signIn(w, r)
@@ -100,19 +98,20 @@ func (p *Page) enterByLink(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodGet && code != nil && isSame(r.FormValue("code"), *code) && p.signInCode.CompareAndSwap(code, nil):
 		p.signIn(w, r)
 	case r.FormValue("code") == "" || p.cfg.Token == "" || p.isAllowed(r):
-		http.Redirect(w, r, "/", http.StatusSeeOther)
+		redirect(w, r, "/")
 	default:
-		p.askToken(w, http.StatusForbidden, "This link has already been used, or is from an earlier start of the node. Enter the token instead.", "/")
+		p.askToken(w, r, http.StatusForbidden, "This link has already been used, or is from an earlier start of the node. Enter the token instead.", "/")
 	}
 }
 
-// signIn sets the cookie. It is sent with links from other sites, too, because GET requests change nothing.
+// signIn sets the cookie. It is sent with links from other sites, too, because GET requests change nothing. It has no Path, so browsers
+// send it only below the dashboard's own address, and not to other programs behind the same proxy.
 func (p *Page) signIn(w http.ResponseWriter, r *http.Request) {
 	isSecure := r.TLS != nil || strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "https") // The browser used TLS, perhaps to a proxy.
 	http.SetCookie(w, &http.Cookie{
-		Name: p.cookieName(), Value: p.cookie(), Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: isSecure,
+		Name: p.cookieName(), Value: p.cookie(), HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: isSecure,
 	})
-	http.Redirect(w, r, p.viewOrHome(r.PostFormValue("next")), http.StatusSeeOther)
+	redirect(w, r, p.viewOrHome(r.PostFormValue("next")))
 }
 
 // viewOrHome returns uri if it leads to one of the views, and otherwise "/". So signing in never leads to another site.
@@ -125,12 +124,6 @@ func (p *Page) viewOrHome(uri string) string {
 }
 
 // askToken sends a form for the token, which leads on to the URI next. alert says why an attempt has failed, and may be empty.
-func (p *Page) askToken(w http.ResponseWriter, status int, alert, next string) {
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Cache-Control", "no-store")
-	w.WriteHeader(status)
-	form := struct{ Alert, Next string }{alert, next}
-	if err := p.templates["enter"].ExecuteTemplate(w, "enter", form); err != nil {
-		p.cfg.Logger.Debug("web page not sent", "err", err)
-	}
+func (p *Page) askToken(w http.ResponseWriter, r *http.Request, status int, alert, next string) {
+	p.sendDialog(w, r, status, "enter", alert, next)
 }

@@ -55,7 +55,7 @@ func TestUsedSignInLink(t *testing.T) {
 		p.ServeHTTP(w, r)
 		return w
 	}
-	if w := open(open().Result().Cookies()...); w.Header().Get("Location") != "/" {
+	if w := open(open().Result().Cookies()...); w.Header().Get("Location") != "./" {
 		t.Errorf("the same browser gets the status %d, want the dashboard", w.Code)
 	}
 	if page := open().Body.String(); !strings.Contains(page, "has already been used") || !strings.Contains(page, `name="token"`) {
@@ -98,7 +98,7 @@ func TestSignInLeadsOnlyToViews(t *testing.T) {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/enter", nil)
 		r.PostForm = url.Values{"token": {testToken}, "next": {next}}
 		p.ServeHTTP(w, r)
-		if got := w.Header().Get("Location"); got != want {
+		if got := w.Header().Get("Location"); got != "."+want {
 			t.Errorf("with next=%q, signing in leads to %q, want %q", next, got, want)
 		}
 	}

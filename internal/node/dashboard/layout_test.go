@@ -156,7 +156,7 @@ func TestLosses(t *testing.T) {
 	for name, after := range map[string]time.Duration{"a": 0, "b": 4 * time.Second, "c": 14 * time.Second, "d": 20 * time.Second} {
 		failed = append(failed, cluster.Member{Name: name, Since: at.Add(after)})
 	}
-	want := []loss{{[]string{"d"}, at.Add(20 * time.Second), 0}, {[]string{"a", "b", "c"}, at, 14 * time.Second}}
+	want := []loss{{Names: []string{"d"}, At: at.Add(20 * time.Second), Within: 0}, {Names: []string{"a", "b", "c"}, At: at, Within: 14 * time.Second}}
 	if got := losses(failed); !reflect.DeepEqual(got, want) {
 		t.Errorf("losses() = %+v, want %+v", got, want)
 	}

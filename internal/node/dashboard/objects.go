@@ -18,6 +18,9 @@ import (
 
 // objectsData is the data of the page with the cluster's durable objects.
 type objectsData struct {
+	Search              string
+	Found               []foundObject
+	HasMoreKinds        bool // than the search has tried
 	Unserved            []unservedKind
 	Stores              []*storeSection
 	Messages, Reminders []stuckRow
@@ -83,9 +86,8 @@ const (
 	nodeColors    = 8 // see page.css
 )
 
-func (p *Page) objectsView(*http.Request) any {
-	latest := p.latest()
-	var d objectsData
+func (p *Page) objectsView(r *http.Request) any {
+	latest, d := p.latest(), objectsData{Search: r.FormValue("find")}
 	d.Stores, d.Unserved = storesOf(latest.kinds())
 	for _, s := range d.Stores {
 		for _, id := range s.hosts {
@@ -96,6 +98,9 @@ func (p *Page) objectsView(*http.Request) any {
 			d.addNode(s, h)
 		}
 		s.Nodes, s.MoreNodes = first(s.Nodes, maxMemberRows)
+	}
+	if d.Search != "" {
+		d.Found, d.HasMoreKinds = p.findObjects(d.Stores, d.Search)
 	}
 	for _, rows := range []*[]stuckRow{&d.Messages, &d.Reminders} {
 		slices.SortStableFunc(*rows, func(a, b stuckRow) int { return cmp.Compare(a.Since, b.Since) })

@@ -132,7 +132,6 @@ func (s *sampler) askViews(ctx context.Context, id transport.VatID, t *memberInf
 	member := s.page.reach(ctx, id)
 	defer member.Release()
 	if views["cluster"] {
-		s.sent(id)
 		sessions, failed, err := member.Sessions(ctx)
 		if err != nil {
 			return err
@@ -142,7 +141,6 @@ func (s *sampler) askViews(ctx context.Context, id transport.VatID, t *memberInf
 		t.failed, _ = first(slices.DeleteFunc(failed, isOutsider), maxTold)
 	}
 	for isMore, n := views["handoffs"], 0; isMore && n < handoffs.MaxOwn; n += handoffs.MaxAnswer {
-		s.sent(id)
 		count, err := s.askRecords(ctx, member, id, t)
 		if err != nil {
 			return err
@@ -151,7 +149,6 @@ func (s *sampler) askViews(ctx context.Context, id transport.VatID, t *memberInf
 	}
 	t.objects = nil
 	if views["objects"] {
-		s.sent(id)
 		if err := askObjects(ctx, member, t); err != nil {
 			return err
 		}
@@ -159,7 +156,6 @@ func (s *sampler) askViews(ctx context.Context, id transport.VatID, t *memberInf
 	if !views["references"] {
 		return nil
 	}
-	s.sent(id)
 	references, hasMore, err := member.References(ctx)
 	if err != nil {
 		return err

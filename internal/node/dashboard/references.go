@@ -207,5 +207,5 @@ func newPicture(all []held, selected string) picture {
 
 // Handoffs returns the URL of the handoffs that may have led to the reference.
 func (h held) Handoffs() string {
-	return "/handoffs?" + url.Values{"recipient": {h.Holder}, "introducer": {h.By}, "host": {h.Host}}.Encode()
+	return "handoffs?" + url.Values{"recipient": {h.Holder}, "introducer": {h.By}, "host": {h.Host}}.Encode()
 }

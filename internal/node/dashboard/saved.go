@@ -142,14 +142,14 @@ func (p *Page) revoke(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err != nil:
 		p.cfg.Logger.Warn("saved reference not revoked", "err", err)
-		http.Error(w, "not revoked: "+format.Cut(err.Error()), http.StatusInternalServerError)
+		p.notify(w, r, http.StatusInternalServerError, "The reference is not revoked: "+err.Error(), "/vat#saved")
 	case !found:
-		http.Error(w, "not revoked: there is no such reference; it may have ended already", http.StatusNotFound)
+		p.notify(w, r, http.StatusNotFound, referenceIsGone, "/vat#saved")
 	default:
 		p.cfg.Logger.Info("saved reference revoked on the web page", "id", id[:min(len(id), 8)])
 		p.savedList.mu.Lock()
 		p.savedList.at = time.Time{}
 		p.savedList.mu.Unlock()
-		http.Redirect(w, r, "/vat#saved", http.StatusSeeOther)
+		p.notify(w, r, http.StatusOK, "The saved reference is revoked.", "/vat#saved")
 	}
 }

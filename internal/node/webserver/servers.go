@@ -91,7 +91,7 @@ func (s *Servers) newServer(l net.Listener) *server {
 	one.Server = http.Server{
 		Handler: http.HandlerFunc(serve), BaseContext: func(net.Listener) context.Context { return s.ctx },
 		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
-		MaxHeaderBytes: 16 << 10, ErrorLog: log.New(errorLog{syncutil.LimitRepeats(s.log)}, "", 0),
+		MaxHeaderBytes: 64 << 10, ErrorLog: log.New(errorLog{syncutil.LimitRepeats(s.log)}, "", 0),
 	}
 	return one
 }

@@ -88,8 +88,10 @@ func TestWrongValues(t *testing.T) {
 		`{"float64": "1,5"}`:                `float64: want a number, not "1,5"`,
 		`{"float64": 1e999}`:                `float64: want a number up to 1.7976931348623157e+308, or "Infinity", not 1e999`,
 		`{"float32": 1e39}`:                 `float32: want a number up to 3.4028235e+38, or "Infinity", not 1e39`,
-		`{"float64": NaN}`:                  `float64: NaN is no JSON: write "NaN"`,
-		`{"floats": [1, -Infinity]}`:        `floats: [1]: -Infinity is no JSON: write "-Infinity"`,
+		`{"float64": NaN}`:                  `float64: NaN is no JSON: only a Float32 or Float64 can have that value, in quotes`,
+		`{"floats": [1, 2, ]}`:              "trailing comma",
+		`{"bool": true,}`:                   "trailing comma",
+		`{"floats": [1, -Infinity]}`:        `floats: [1]: -Infinity is no JSON`,
 		`{"inner": {"x": 01}}`:              "inner: invalid character",
 		`{"bool": "TRUE"}`:                  `bool: want true or false, not "TRUE"`,
 		`{"bool": 1}`:                       "bool: want true or false, not 1",
@@ -105,7 +107,7 @@ func TestWrongValues(t *testing.T) {
 		`{"Int32": 5}`:                      `no field "Int32" (did you mean int32?)`,
 		`{"inner": {"x": 1}`:                "unexpected EOF",
 		`{"int32": 5} {"int32": 6}`:         "more than one value",
-		`{"int32": 5,}`:                     "invalid character",
+		`{"int32": 5,}`: "trailing comma",
 	} {
 		if _, err := placeNew(x.Schemas, valuesID, text); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("Message() of %s = %v, want an error with %q", text, err, says)

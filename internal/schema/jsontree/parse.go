@@ -213,7 +213,12 @@ func (d *Document) explain(err error, in *jsontext.Decoder, open []int32) error 
 	rest := strings.TrimLeft(string(d.Text[in.InputOffset():]), " \t\r\n:,")
 	for _, name := range []string{"NaN", "Infinity", "-Infinity"} {
 		if strings.HasPrefix(rest, name) {
-			err = fmt.Errorf("%s is no JSON: write %q", name, name)
+			err = fmt.Errorf("%s is no JSON: only a Float32 or Float64 can have that value, in quotes", name)
+		}
+	}
+	if after := bytes.TrimLeft(d.Text[in.InputOffset():], " \t\r\n"); len(after) > 1 && after[0] == ',' {
+		if next := bytes.TrimLeft(after[1:], " \t\r\n"); len(next) > 0 && (next[0] == '}' || next[0] == ']') {
+			return &Error{int(offset), fmt.Errorf("JSON allows no trailing comma: remove the one before %q", next[0])}
 		}
 	}
 	for i, name := range slices.Backward(slices.Collect(path.Tokens())) {

@@ -1,6 +1,7 @@
 package keyed
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/internal/base/errcode"
 	"github.com/vatwork/vatwork/internal/base/syncutil/lock"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat/kernel"
 )
 
@@ -48,6 +50,30 @@ func (x *statusSource) ObjectStatus() insightapi.ObjectStatus {
 		status.Shards[i] = uint16(slices.Index(status.Owners, owner) + 1)
 	}
 	return status
+}
+
+// ObjectState implements insightapi.StatusSource.
+func (x *statusSource) ObjectState(ctx context.Context, kind, key string) (state insightapi.ObjectState, err error) {
+	s, id := x.service, storeapi.KeyID(kind, key)
+	owned, has := s.slots.At(storeapi.SlotOf(id))
+	if !has {
+		return state, cmp.Or(s.databaseError(), s.lacks(storeapi.SlotOf(id)))
+	}
+	owned.mu.Lock()
+	state.IsActive = owned.objects[id] != nil
+	owned.mu.Unlock()
+	found, err := storage.GetObject(ctx, owned, id)
+	if err != nil {
+		return state, err
+	}
+	state.Exists = found != nil && found.Kind != ""
+	reminders, err := (&record{slot: owned, id: id}).readSchedule(ctx)
+	for _, r := range reminders {
+		if at := r.at.UnixNano(); state.ReminderAt == 0 || at < state.ReminderAt {
+			state.Reminder, state.ReminderAt = []byte(r.name), at
+		}
+	}
+	return state, err
 }
 
 func (x *statusSource) readBacklog() insightapi.ObjectStatus {

@@ -38,6 +38,9 @@ type reference struct {
 // NeedsProbe implements capability.Label: names.Ready waits until a grant is open.
 func (x *reference) NeedsProbe() bool { return x.isGrant }
 
+// IsDurable implements capability.Label.
+func (*reference) IsDurable() bool { return true }
+
 func (x *reference) address() Address { return Address{x.slot.name, x.key} }
 
 // refAt returns a reference to a target. g is nil unless that is a grant.

@@ -2,6 +2,7 @@ package collector
 
 import (
 	"runtime"
+	"runtime/metrics"
 	"sync/atomic"
 	"time"
 )
@@ -15,9 +16,10 @@ import (
 //
 // The garbage collector belongs to the process, so all vats share one collector.
 type collector struct {
-	gc    func()        // runs a collection
-	delay time.Duration // from a new reference to its collection
-	share time.Duration // the pause after such a collection is this many times as long as the collection
+	gc    func()               // runs a collection
+	cpu   func() time.Duration // returns the CPU time of all collections so far, on all cores
+	delay time.Duration        // from a new reference to its collection
+	share time.Duration        // the pause after such a collection is this many times its CPU time
 
 	isOff  atomic.Bool
 	held   atomic.Int64 // references that were not released yet
@@ -30,7 +32,13 @@ type collector struct {
 
 const alwaysHeld = 16 << 10 // references that may be held without a collection at once
 
-var forced = collector{gc: runtime.GC, delay: 5 * time.Second, share: 100}
+var forced = collector{gc: runtime.GC, cpu: collectionTime, delay: 5 * time.Second, share: 100}
+
+func collectionTime() time.Duration {
+	sample := []metrics.Sample{{Name: "/cpu/classes/gc/total:cpu-seconds"}}
+	metrics.Read(sample)
+	return time.Duration(sample[0].Value.Float64() * float64(time.Second))
+}
 
 // SetForcedGC implements vat.SetForcedGC.
 func SetForcedGC(enabled bool) { forced.isOff.Store(!enabled) }
@@ -62,9 +70,9 @@ func (c *collector) schedule() {
 // collectAndPause is a delayed collection. References that are made during the pause wait for the next one.
 func (c *collector) collectAndPause() {
 	c.hasNew.Store(false)
-	began := time.Now()
+	began, before := time.Now(), c.cpu()
 	c.collect()
-	time.AfterFunc(c.share*time.Since(began), func() {
+	time.AfterFunc(c.share*max(time.Since(began), c.cpu()-before), func() {
 		c.isScheduled.Store(false)
 		if c.hasNew.Load() {
 			c.schedule()

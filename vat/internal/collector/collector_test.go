@@ -21,7 +21,7 @@ func TestCollections(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var runs atomic.Int64
-			c := &collector{gc: func() { runs.Add(1) }, delay: time.Second}
+			c := &collector{gc: func() { runs.Add(1) }, cpu: collectionTime, delay: time.Second}
 			c.isOff.Store(test.offBefore)
 			for range test.references {
 				c.held.Add(1)
@@ -36,4 +36,19 @@ func TestCollections(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestPauseFollowsCPUTime has collections that take no time, but a second of CPU time.
+func TestPauseFollowsCPUTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var runs atomic.Int64
+		c := &collector{gc: func() { runs.Add(1) }, cpu: func() time.Duration { return time.Duration(runs.Load()) * time.Second }, share: 100}
+		for range 300 {
+			c.schedule()
+			time.Sleep(time.Second)
+		}
+		if n := runs.Load(); n != 4 {
+			t.Errorf("%d collections in 300 s, want two pairs", n)
+		}
+	})
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 
 	"github.com/vatwork/vatwork/internal/core/capability"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
@@ -39,6 +40,10 @@ func IsNested(ctx context.Context) (is bool) {
 	return is
 }
 
+// errNestedMessage stands in for the refusal of the message's write, which its sender would never learn of.
+var errNestedMessage = errors.New("a keyed method, a message or a reminder can run again, so it can't send a one-way message to a durable " +
+	"object: use saved.Send, or make a call")
+
 // A repeatedCall is a Call that the runtime may make again, by running its method again or in vat.RetryWithKey.
 type repeatedCall struct{ *Call }
 
@@ -54,6 +59,9 @@ func (c repeatedCall) markNested() (err error) {
 	isNested, err := c.options.Rerunnable.BeforeCall()
 	if !isNested || err != nil {
 		return err
+	}
+	if label := c.to.Label(); c.mode == posted && label != nil && label.IsDurable() {
+		return errNestedMessage
 	}
 	c.ctx = keepTail(callctx.WithImplicit(withoutTail(c.ctx), nestedMark), c.ctx) // A tail call reads its context again.
 	c.local.Caller, err = callctx.AddImplicit(c.local.Caller, nestedMark)

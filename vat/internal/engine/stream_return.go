@@ -18,7 +18,7 @@ import (
 // awaitItems waits for the items that were sent on the parameter r so far, and returns their error.
 func (m *Incoming) awaitItems(r *Ref) (err error) {
 	for w := range r.windows(streams.Caller{}) {
-		link, woken := (*streams.Link)(nil).Pass(&w.Stream, streams.Caller{}), make(signal, 1)
+		link, woken := (*streams.Link)(nil).Pass(&w.Stream, streams.Caller{}, streams.AnyIndex), make(signal, 1)
 		if link == nil {
 			continue
 		}

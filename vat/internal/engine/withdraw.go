@@ -28,17 +28,17 @@ func (b *binding) withdraw(m *Incoming) error {
 	p := capability.ReadWithdraw(m.Args())
 	request := &session.Call{From: m.call.From, Caller: m.call.Caller, Route: cmp.Or(m.call.Route, p.Route)}
 	matches := func(c *session.Call) bool {
-		return request.Route != 0 && request.Unsubscribes(c) && !c.Caller.IsItem() && !c.Method.IsRuntime()
+		return request.Unsubscribes(c) && !c.Caller.IsItem() && !c.Method.IsRuntime()
 	}
 	takesMessages := !p.OnlyCounts && b.e.Core.Drain.Phase() == stop.Serving
 	var messages []any
 	if takesMessages { // first, because a message can leave its series at any time
-		messages = b.box.WithdrawSeries(func(x *mailbox.Entry) bool { return matches(provenance(x.Work)) })
+		messages = b.box.WithdrawSeries(request.Route, routeOf, func(x *mailbox.Entry) bool { return matches(provenance(x.Work)) })
 	}
 	left := 0
 	var calls []*Incoming
-	b.box.Each(func(x *mailbox.Entry, n int, _ mailbox.Place) {
-		if origin := provenance(x.Work); origin == nil || !matches(origin) {
+	b.box.EachTagged(request.Route, routeOf, func(x *mailbox.Entry, n int) {
+		if !matches(provenance(x.Work)) {
 			return
 		}
 		_, isSeries := x.Work.(*series)
@@ -63,6 +63,14 @@ func (b *binding) withdraw(m *Incoming) error {
 		results.SetUint32(0, uint32(left))
 	}
 	return err
+}
+
+// routeOf implements mailbox.Tagger.
+func routeOf(x *mailbox.Entry) uint32 {
+	if c := provenance(x.Work); c != nil {
+		return c.Route
+	}
+	return 0
 }
 
 // provenance returns a call that has come the same way as the work of an entry, or nil. It runs under the mailbox's lock.

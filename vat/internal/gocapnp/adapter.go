@@ -24,6 +24,9 @@ func New(cfg engine.Config) *Adapter {
 		warnOfVersion.Do(func() {
 			cfg.Driver.Logger.Warn("this program has a version of go-capnp that Vatwork does not know. In code of capnpc-go, take each field of results " +
 				"once, release results last, and check capabilities for null. Code of vatgen is not affected")
+			if !capnpbugs.KnowsServers() {
+				cfg.Driver.Logger.Warn("with this version of go-capnp, a panic in a method of a ServerToClient object ends the process: use vat.Spawn")
+			}
 		})
 	}
 	a := &Adapter{Engine: engine.New(cfg)}

@@ -15,8 +15,8 @@ import (
 // lost. Revocations fail meanwhile. The vats that have lent the call's permits are told, so that they don't rely on a lapse either.
 
 // lostCallTime is how long a vat can take to notice a lost connection, with the default of transport.Limits.KeepAlive: a minute without an
-// answer to its probes, and another if it has sent data just before the first was over.
-const lostCallTime = 2 * time.Minute
+// answer to its probes, and another if it has sent data just before the first was over. The rest is a margin for the kernel's timers.
+const lostCallTime = 2*time.Minute + 5*time.Second
 
 // Expose implements session.Lender.
 func (t *Table) Expose(c *session.Call) (confirm func()) {

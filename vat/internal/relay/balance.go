@@ -18,7 +18,7 @@ import (
 //
 // A member's load is its calls in flight, and the objects that they have returned, while this vat holds them. Equal loads take turns.
 // That alone would still give a slow member as many calls at a time as the others, and every few calls of a lone caller. So the load of
-// a member whose latest calls were all slow is multiplied by how slow they were.
+// a member whose latest calls were all slow is multiplied by how slow they were. A member that fails at once has no load, so it only gets its turn.
 type balancer struct {
 	group    *flow.Group
 	listed   []flow.Member // as of the latest call
@@ -36,19 +36,24 @@ type member struct {
 	mean      map[rpc.Method]time.Duration // of recent calls
 	slowCalls int                          // consecutive ones
 	slowness  int                          // the factor by which the latest one was slow
+	failures  int                          // consecutive calls that have failed
 	skipped   int                          // calls that others have got since its latest one
 }
 
 const (
 	slowFactor = 3                // times the other members' usual time, plus slowMargin, make a call slow
 	slowMargin = time.Millisecond // Schedulers cause that much.
-	slowStreak = 3                // consecutive slow calls make their member slow
-	probeAfter = 256              // calls, after which a slow member's load counts as it is, so that it can recover
+	streak     = 3                // consecutive slow or failed calls make their member slow or failing
+	firstProbe = 16               // calls, after which a slow member's load counts as it is, so that it can recover. Each slow probe doubles it, four times.
+	lastResort = 1 << 30          // the cost of a failing member before its turn
 )
 
-// cost returns what another call at m weighs.
-func (m *member) cost() int {
-	if m.slowCalls >= slowStreak && m.skipped < probeAfter {
+// cost returns what another call at m weighs, in a group of that size.
+func (m *member) cost(members int) int {
+	switch {
+	case m.failures >= streak && m.skipped < members:
+		return lastResort + m.load
+	case m.slowCalls >= streak && m.skipped < firstProbe<<min(m.slowCalls-streak, 4):
 		return (m.load + 1) * m.slowness
 	}
 	return m.load + 1
@@ -82,13 +87,13 @@ func (b *balancer) memberOf(id string) *member {
 
 // choose returns the cheapest member that hasn't been tried, or nil.
 func (b *balancer) choose(tried []*member) (best *member) {
-	first := b.turn + 1
-	for i := range b.members {
-		at := (first + i) % len(b.members)
+	first, n, least := b.turn+1, len(b.members), 0
+	for i := range n {
+		at := (first + i) % n
 		m := b.members[at]
 		m.skipped++
-		if (best == nil || m.cost() < best.cost()) && !slices.Contains(tried, m) {
-			best, b.turn = m, at
+		if cost := m.cost(n); (best == nil || cost < least) && !slices.Contains(tried, m) {
+			best, least, b.turn = m, cost, at
 		}
 	}
 	return best
@@ -234,6 +239,9 @@ func (c *choice) Ended(hasReturned bool) {
 		return
 	}
 	c.at.load--
+	if c.at.failures++; hasReturned {
+		c.at.failures = 0
+	}
 	if hadMember {
 		c.measure(c.at, c.method, c.relay.table.local.Uptime()-c.began, hasReturned)
 	}

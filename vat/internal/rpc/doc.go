@@ -9,7 +9,7 @@
 //	Abort             Exception
 //	Bootstrap         ID (question)
 //	Call              ID (question), Target, Method, Payload, ResultsTo, Await, AllowThirdPartyTailCall,
-//	                  IsOnlyRef, Caller
+//	                  IsOnlyRef, Caller, Route, Hops
 //	Return            ID (answer), Returns, Payload, Exception, Await, Target, OtherQuestion, two flags
 //	Finish            ID (question), ReleaseResultCaps, LetBegin
 //	Resolve           ID (the sender's export, or its answer with Target.OnAnswer), Cap or Exception

@@ -66,7 +66,7 @@ func (m *Membrane) cross(call *Call, dest graph.Destination, isCallback bool) {
 	}
 	c.call = Call{
 		Method: call.Method, Content: call.Content, Size: call.Size, Caps: call.Caps, Results: &c.inner, Caller: m.permit(call, isCallback),
-		MayLead: call.MayLead, Relays: call.Relays + 1, Slot: call.Slot, Route: call.Route, From: call.From, Owner: call.Owner,
+		MayLead: call.MayLead, Relays: call.Relays + 1, Slot: call.Slot, Route: call.Route, Hops: call.HopsAfterRelay(), From: call.From, Owner: call.Owner,
 	}
 	call.Content, call.Caps, call.Owner = nil, nil, nil
 	for i, param := range c.call.Caps {

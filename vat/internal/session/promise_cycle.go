@@ -16,8 +16,8 @@ import (
 // a result of a call on it, the vat breaks the cycle there.
 
 const (
-	minCalls = 4  // how many calls a target gets before its vat looks for a cycle
-	minDepth = 16 // how many calls lead to a target before its vat looks for a cycle
+	minCalls = 4 // how many calls a target gets before its vat looks for a cycle
+	minDepth = 8 // how many calls lead to a target before its vat looks for a cycle
 )
 
 // A cycleState is what results inherit from the target that was called.
@@ -84,4 +84,19 @@ func (s *Session) breakCycle(t *target, method rpc.Method) {
 func (t *cycleTest) end() {
 	t.target = nil
 	t.response.Release()
+}
+
+// Names can lead to each other, too. The test doesn't find that, because their relays answer it. So calls count the vats whose relays have forwarded them.
+
+const maxHops = 32 // vats whose names or narrowed references forward one call, one after the other; beyond: the call fails
+
+var errNameCircle = &rpc.Exception{Type: rpc.Failed, Reason: fmt.Sprintf(
+	"the call goes in a circle: %d vats have forwarded it; a name or a reference from Find leads back to itself", maxHops)}
+
+// HopsAfterRelay returns Hops for the call with which a relay forwards c.
+func (c *Call) HopsAfterRelay() uint8 {
+	if c.From == nil || c.Relays > 0 {
+		return c.Hops
+	}
+	return min(c.Hops, maxHops) + 1
 }

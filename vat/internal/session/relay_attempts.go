@@ -18,7 +18,7 @@ type Chooser interface {
 	Copy(rpc.Content) rpc.Content
 	// Ended says that the latest attempt is over. hasReturned is false if it was canceled, or has failed.
 	Ended(hasReturned bool)
-	// Keep counts a capability in the results until release is called.
+	// Keep counts a capability in the results until release is called. It may return nil.
 	Keep() (release func())
 }
 
@@ -137,8 +137,11 @@ func (a *attempted) tryAgain(refused *Response) {
 func (a *attempted) succeed(inner *Response) {
 	outer := a.outer
 	for i, d := range inner.caps {
-		if _, isBroken := graph.End(d).(*graph.Broken); !isBroken {
-			inner.caps[i] = &kept{to: d, holds: 1, release: a.chooser.Keep()}
+		if _, isBroken := graph.End(d).(*graph.Broken); isBroken {
+			continue
+		}
+		if release := a.chooser.Keep(); release != nil {
+			inner.caps[i] = &kept{to: d, holds: 1, release: release}
 		}
 	}
 	outer.leadParts(inner)

@@ -53,9 +53,13 @@ func (w *withheld) Put(msg graph.Message) {
 	outer.observe(w)
 	w.inner.enter()
 	defer w.inner.Release()
-	for _, id := range w.link.OpenPassed() {
-		for _, passed := range w.call.Caps {
-			outer.vat.sendBarrier(passed, id)
+	for _, stream := range w.link.OpenPassed() {
+		caps := w.call.Caps
+		if i := stream.Index; i != streams.AnyIndex && i < len(caps) {
+			caps = caps[i : i+1]
+		}
+		for _, passed := range caps {
+			outer.vat.sendBarrier(passed, stream.ID)
 		}
 	}
 	w.to.Put(&w.call)

@@ -142,10 +142,10 @@ func (s *Session) linkPassed(call *Call, caps []rpc.Descriptor) {
 		return
 	}
 	link := call.Caller.StreamLink()
-	for _, d := range caps {
+	for i, d := range caps {
 		if d.Kind == rpc.ReceiverHosted || d.Kind == rpc.ReceiverAnswer {
 			t := s.target(rpc.Target{OnAnswer: d.Kind == rpc.ReceiverAnswer, ID: d.ID, Path: d.Path}).last()
-			link = t.needStreams().link(link, (*streams.Link).Pass, nil)
+			link = t.needStreams().link(link, func(l *streams.Link, x *streams.Stream, by streams.Caller) *streams.Link { return l.Pass(x, by, i) }, nil)
 		}
 	}
 	if link != call.Caller.StreamLink() {

@@ -3,6 +3,7 @@ package streams
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 )
 
 // A Link connects a call to the streams that it belongs to or follows. It doesn't change once the call is sent.
@@ -14,6 +15,8 @@ type Link struct {
 	stream *Stream // of an item or a message
 	by     Caller  // the same
 	parts  []part  // the items that the call's results wait for
+
+	has map[*Stream]bool // the streams of parts, if there are many
 }
 
 // A Kind says what kind of call a Link belongs to.
@@ -32,6 +35,7 @@ type part struct {
 	last     uint64 // the number of the last item
 	first    uint64 // the number of the first one that hadn't ended, or 0
 	isPassed bool   // The reference is in the call's parameters.
+	index    int    // of that reference: see Pass
 }
 
 // Message is the link of a one-way message that has no stream ahead of it.
@@ -49,23 +53,50 @@ func (s *Stream) Behind(by Caller) (*Link, error) {
 }
 
 // Follow returns l with the items of s, for a call on the reference of s. l, s and the result may be nil.
-func (l *Link) Follow(s *Stream, by Caller) *Link { return l.add(s, by, false) }
+func (l *Link) Follow(s *Stream, by Caller) *Link { return l.add(s, by, false, 0) }
 
-// Pass is like Follow, for a call that has the reference of s in its parameters.
-func (l *Link) Pass(s *Stream, by Caller) *Link { return l.add(s, by, true) }
+// AnyIndex stands for all references in the parameters.
+const AnyIndex = -1
 
-func (l *Link) add(s *Stream, by Caller, isPassed bool) *Link {
-	if s == nil || l != nil && slices.ContainsFunc(l.parts, func(p part) bool { return p.stream == s }) {
+// Pass is like Follow, for a call that has the reference of s in its parameters, at index in their capability table.
+func (l *Link) Pass(s *Stream, by Caller, index int) *Link { return l.add(s, by, true, index) }
+
+// manyParts is the number of parts from which a Link keeps a set of their streams.
+const manyParts = 16
+
+func (l *Link) includes(s *Stream) bool {
+	if l.has != nil {
+		return l.has[s]
+	}
+	return slices.ContainsFunc(l.parts, func(p part) bool { return p.stream == s })
+}
+
+// with returns l with another part. l may be nil.
+func (l *Link) with(p part) *Link {
+	switch {
+	case l == nil:
+		l = new(Link)
+	case l.parts == nil: // Items share their links.
+		l = new(*l)
+	}
+	if l.parts = append(l.parts, p); len(l.parts) == manyParts {
+		l.has = map[*Stream]bool{}
+		for _, p := range l.parts {
+			l.has[p.stream] = true
+		}
+	} else if l.has != nil {
+		l.has[p.stream] = true
+	}
+	return l
+}
+
+func (l *Link) add(s *Stream, by Caller, isPassed bool, index int) *Link {
+	if s == nil || l != nil && l.includes(s) {
 		return l
 	}
 	p, id, earlier := s.part(by, isPassed)
-	if p.runs != (runs{}) {
-		next := new(Link) // Items share their links.
-		if l != nil {
-			*next = *l
-		}
-		l, next.parts = next, append(slices.Clip(next.parts), p)
-		if !isPassed && l.Kind == OfCall {
+	if p.index = index; p.runs != (runs{}) {
+		if l = l.with(p); !isPassed && l.Kind == OfCall {
 			l.ID, l.Continues = cmp.Or(l.ID, id), true
 		}
 	}
@@ -73,7 +104,7 @@ func (l *Link) add(s *Stream, by Caller, isPassed bool) *Link {
 		if e.IsIdle() {
 			s.forget(e)
 		} else {
-			l = l.add(e, by, isPassed)
+			l = l.add(e, by, isPassed, index)
 		}
 	}
 	return l
@@ -123,14 +154,20 @@ func (l *Link) Passes() bool {
 	return slices.ContainsFunc(l.parts, func(p part) bool { return p.isPassed })
 }
 
-// OpenPassed returns the IDs of the streams that the call passes on while they have items that haven't ended.
-func (l *Link) OpenPassed() (ids []uint32) {
+// A Passed is a stream on the reference at Index in a call's parameters.
+type Passed struct {
+	ID    uint32
+	Index int
+}
+
+// OpenPassed returns the streams that the call passes on while they have items that haven't ended.
+func (l *Link) OpenPassed() (all []Passed) {
 	l.each(func(p part) {
 		if p.isPassed && p.stream.HasOpenItems() {
-			ids = append(ids, p.stream.id)
+			all = append(all, Passed{p.stream.id, p.index})
 		}
 	})
-	return ids
+	return all
 }
 
 // Refusal reports the error of an item on the call's own reference, if that is known already. Then the call must not be sent. l may
@@ -198,6 +235,7 @@ type Waiter interface{ Wake() }
 type waiter struct {
 	part
 	Waiter
+	pending *atomic.Int32 // the parts of its link that are undecided
 }
 
 // A Verdict says whether the stream items that were sent before a call have succeeded, have failed, or are still pending.
@@ -214,10 +252,16 @@ const (
 func (l *Link) Await(w Waiter) Verdict {
 	l.Leave(w)
 	v := Complete
+	var pending *atomic.Int32
 	l.each(func(p part) {
 		switch {
 		case !p.isDecidedLocked():
-			p.stream.waiters = append(p.stream.waiters, waiter{p, w})
+			if pending == nil {
+				pending = new(atomic.Int32)
+				pending.Store(1) // until all parts are listed
+			}
+			pending.Add(1)
+			p.stream.waiters = append(p.stream.waiters, waiter{p, w, pending})
 			if v == Complete {
 				v = Pending
 			}
@@ -228,6 +272,9 @@ func (l *Link) Await(w Waiter) Verdict {
 			v = PassedIsBroken
 		}
 	})
+	if pending != nil && pending.Add(-1) == 0 {
+		w.Wake()
+	}
 	return v
 }
 
@@ -238,14 +285,14 @@ func (l *Link) Leave(w Waiter) {
 	})
 }
 
-// wakeLocked returns the functions of the waiters whose items are decided.
+// wakeLocked returns the functions of the waiters for whom an item has failed, or all items of all streams are decided.
 func (s *Stream) wakeLocked() (due []func()) {
 	if len(s.waiters) == 0 {
 		return nil
 	}
 	s.waiters = slices.DeleteFunc(s.waiters, func(w waiter) bool {
 		isDue := w.isDecidedLocked()
-		if isDue {
+		if isDue && (w.pending.Add(-1) == 0 || w.errLocked() != nil) {
 			due = append(due, w.Wake)
 		}
 		return isDue

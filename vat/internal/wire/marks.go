@@ -116,6 +116,9 @@ func (c *Content) Marks() Marks {
 	return nil
 }
 
+// MarkBytes implements rpc.MarkedContent.
+func (c *Content) MarkBytes() int { return len(c.Marks()) }
+
 func (c *Content) marked() *markedArena {
 	a, isMarked := c.Arena.(*markedArena)
 	if !isMarked {

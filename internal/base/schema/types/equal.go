@@ -1,6 +1,10 @@
 package types
 
-import "capnproto.org/go/capnp/v3"
+import (
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/base/bitlist"
+)
 
 // Equal reports whether two pointers lead to equal values that can be read. Unlike capnp.Equal, it compares the elements of lists
 // of Bool, and not only their lengths.
@@ -17,7 +21,7 @@ func hasSameBits(a, b capnp.Ptr) bool {
 			if !hasSameBitsIn(s, y.Struct(i)) {
 				return false
 			}
-		} else if capnp.BitList(x).At(i) != capnp.BitList(y).At(i) {
+		} else if bitlist.At(x, i) != bitlist.At(y, i) {
 			return false
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
+
+	"github.com/vatwork/vatwork/internal/base/bitlist"
 )
 
 // A Value is a value in a message. Its type says which part counts.
@@ -112,7 +114,7 @@ func (t *Type) Element(l capnp.List, i int) (v Value, err error) {
 
 // ElementBits is a faster Element for a type that is no pointer.
 func (t *Type) ElementBits(l capnp.List, i int) uint64 {
-	if t.Kind == Bool && capnp.BitList(l).At(i) {
+	if t.Kind == Bool && bitlist.At(l, i) {
 		return 1
 	}
 	return readBits(l.Struct(i), 0, t.Bits)
@@ -129,7 +131,7 @@ func (t *Type) SetElement(l capnp.List, i int, v Value) error {
 // SetElementBits is a faster SetElement for a type that is no pointer.
 func (t *Type) SetElementBits(l capnp.List, i int, bits uint64) error {
 	if t.Kind == Bool {
-		capnp.BitList(l).Set(i, bits != 0)
+		bitlist.Set(l, i, bits != 0)
 		return nil
 	}
 	return setBits(l.Struct(i), 0, t.Bits, bits)

@@ -12,7 +12,8 @@
 //
 // A field is a capability in the results of a call, as in answer.Field(). [Promise] combines the three workarounds for fields.
 //
-// All but the last need private fields of go-capnp, which private.go lists. With any other version of go-capnp they are off: see version.go.
+// All but the last need private fields of go-capnp, which private.go lists. With any other version of go-capnp they are off, except for
+// server_queue.go: see version.go.
 //
 // # Remaining pitfalls
 //

@@ -40,7 +40,10 @@ var (
 var missing []string
 
 // A private locates a private field that converts to T. Its methods take a pointer to the struct that the path starts at.
-type private[T any] struct{ index []int }
+type private[T any] struct {
+	index   []int
+	isFound bool
+}
 
 // find looks for the field at path in S. If path leads through a map, the result starts at the elements of that map.
 func find[S, T any](path string) (p private[T]) {
@@ -56,7 +59,7 @@ func find[S, T any](path string) (p private[T]) {
 		}
 		t, p.index = field.Type, append(p.index, field.Index...)
 	}
-	if !t.ConvertibleTo(reflect.TypeFor[T]()) {
+	if p.isFound = t.ConvertibleTo(reflect.TypeFor[T]()); !p.isFound {
 		missing = append(missing, path)
 	}
 	return p

@@ -3,6 +3,9 @@ package capnpbugs
 // A server.Server hides its methods, and its queue runs no others. But a vat has to know the methods to name them and to survive their panics,
 // and it has to run them in order with the calls that reach the server without the vat.
 //
+// Unlike the other workarounds, this one takes none of go-capnp's locks, so it is on with any version that has its fields. Otherwise a panic in a
+// method would end the process.
+//
 // Delete this file when both are public.
 
 import (
@@ -10,12 +13,18 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 )
 
+// KnowsServers reports whether ServerOf works with this version of go-capnp.
+func KnowsServers() bool {
+	return publicOnly == "" && snapshotValue.isFound && serverMethods.isFound && serverPending.isFound && serverQueue.isFound &&
+		callMethod.isFound && callRecv.isFound && callAnswer.isFound && callServer.isFound
+}
+
 // A Server is a server of go-capnp, with what it hides.
 type Server struct{ *server.Server }
 
-// ServerOf returns the server that is the hook of s. It returns nil for other hooks, and with another version of go-capnp.
+// ServerOf returns the server that is the hook of s. It returns nil for other hooks, and unless KnowsServers is true.
 func ServerOf(s capnp.ClientSnapshot) *Server {
-	if !isOn {
+	if !KnowsServers() {
 		return nil
 	}
 	if srv, ok := snapshotValue.get(&s).(*server.Server); ok {

@@ -24,6 +24,9 @@ interface Insight {
   # Returns which vats can call the objects of the node. Those with names come first.
 
   objects @3 () -> (status :ObjectStatus);
+
+  object @4 (kind :Text, key :Data) -> (state :ObjectState);
+  # Looks at a durable object in one of the node's shards, without activating it.
 }
 
 struct Session {
@@ -56,6 +59,13 @@ struct ObjectStatus {
   messages @7 :List(StuckWork);     # the oldest stuck ones, oldest first
   reminders @8 :List(StuckWork);    # the same for overdue reminders
   isPartial @9 :Bool;               # the node has not read all of its messages and reminders yet
+}
+
+struct ObjectState {
+  exists @0 :Bool;                  # it has been stored
+  isActive @1 :Bool;                # it is in memory
+  reminder @2 :Data;                # the name of its next reminder
+  reminderAt @3 :Int64;             # in nanoseconds since 1970; 0 if it has none
 }
 
 struct StuckWork {

@@ -56,6 +56,18 @@ func (x Insight) Objects(ctx context.Context) (status ObjectStatus, err error) {
 	return status, r.Err()
 }
 
+// Looks at a durable object in one of the node's shards, without activating it.
+func (x Insight) Object(ctx context.Context, kind string, key []byte) (state ObjectState, err error) {
+	c := ref.Begin(ctx, x.Ref, &insight_object, capnp.ObjectSize{PointerCount: 2}, len(kind)+len(key))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetData(1, key)
+	r := c.Wait()
+	defer c.End()
+	state.ReadCapnp(r.Struct(0))
+	return state, r.Err()
+}
+
 // InsightServer has the methods of an object.
 type InsightServer interface {
 	// Returns the sessions with other members, the busiest first, and the ids of members that do not answer the node.
@@ -67,6 +79,8 @@ type InsightServer interface {
 	// Returns which vats can call the objects of the node. Those with names come first.
 	References(ctx context.Context) (references []Reference, hasMore bool, err error)
 	Objects(ctx context.Context) (status ObjectStatus, err error)
+	// Looks at a durable object in one of the node's shards, without activating it.
+	Object(ctx context.Context, kind string, key []byte) (state ObjectState, err error)
 }
 
 // NewInsight returns a reference to a new object, which runs its calls one at a time.
@@ -121,6 +135,22 @@ func InsightMethods(all []ref.Method, s InsightServer) []ref.Method {
 			}
 			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
 			r.SetNested(0, status.CapnpSize(), status.WriteCapnp)
+			return r.Err()
+		}),
+		ref.Handle(&insight_object, func(ctx context.Context, c *ref.Incoming) error {
+			c.LendTo(s)
+			p := c.Params()
+			kind := p.Text(0)
+			key := p.BorrowData(1)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			state, err := s.Object(ctx, kind, key)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetNested(0, state.CapnpSize(), state.WriteCapnp)
 			return r.Err()
 		}),
 	)
@@ -285,6 +315,47 @@ func (x *ObjectStatus) WriteCapnp(w ref.Writer) {
 	}
 }
 
+type ObjectState struct {
+	// it has been stored
+	Exists bool
+	// it is in memory
+	IsActive bool
+	// the name of its next reminder
+	Reminder []byte
+	// in nanoseconds since 1970; 0 if it has none
+	ReminderAt int64
+
+	Newer ref.Newer `json:"-" xml:"-" yaml:"-" toml:"-"` // the fields that only a newer schema has
+}
+
+var objectState_layout = ref.Layout{ID: 0x871a264acd64497a, Name: "ObjectState", Data: []uint64{0x3, 0xffffffffffffffff}, Pointers: []uint64{0x1}}
+
+func (x *ObjectState) CapnpSize() capnp.ObjectSize {
+	size := capnp.ObjectSize{DataSize: 16, PointerCount: 1}
+	if x != nil && x.Newer != "" {
+		return x.Newer.Size(size)
+	}
+	return size
+}
+
+func (x *ObjectState) ReadCapnp(r ref.Reader) {
+	x.Exists = r.Bool(0)
+	x.IsActive = r.Bool(1)
+	x.Reminder = r.Data(0)
+	x.ReminderAt = r.Int64(8)
+	x.Newer = r.Newer(&objectState_layout)
+}
+
+func (x *ObjectState) WriteCapnp(w ref.Writer) {
+	w.SetBool(0, x.Exists)
+	w.SetBool(1, x.IsActive)
+	w.SetData(0, x.Reminder)
+	w.SetInt64(8, x.ReminderAt)
+	if x.Newer != "" {
+		w.SetNewer(&objectState_layout, x.Newer)
+	}
+}
+
 // A durable message or a reminder.
 type StuckWork struct {
 	// the sender or the reminder's object, as KIND/KEY. A key can have any bytes
@@ -349,6 +420,7 @@ var (
 	insight_handoffs   = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 1, InterfaceName: "insight.capnp:Insight", MethodName: "handoffs"}
 	insight_references = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 2, InterfaceName: "insight.capnp:Insight", MethodName: "references"}
 	insight_objects    = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 3, InterfaceName: "insight.capnp:Insight", MethodName: "objects"}
+	insight_object     = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 4, InterfaceName: "insight.capnp:Insight", MethodName: "object"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -357,24 +429,26 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqsV32IHVcVP797532V/RrntSRqeK0JksSSL1sal9b9cNUmxnbvewkpIflj9r27u5N9O287M2+TQpaXQKAWEzVYpFrFCokoWLDFaPyj0kZEikJVBL8oKv6h
-UhUrQSKYjpyZNx8bk5iY/rVvfvfcc8/5nd859+62Pca4sX3wFwYJtbNQDD+yaeXlc2/+4QKhTMJaJz3LEfutF8QDJMInH5o49sY7P3iBzCGZGRKsn8oXrTtl
-iej9pizBeol/hrPbfv7blYW9PyPzLhAZvPoruQNkhE++/qnjeMexc/FKQfDSU8YoCNbr8gghXH/ob/dOrL94hdRdSPcaO9jgtDFGCF878wH9nX0vnGcDkbi4
-UohdGH8khI9NTZf2bD771dzpg8VJPn3zc4d/89ZK78d95wXw2vPF3bzXLPLxl9a8tqt3+XJ+70vFzbz3k2/seeSHh370y37k0dbBUhTYK0UO7GPverC77ct/
-/gmpIRgZR5Gldab8omWW4j37QQgPPlscf+vZE39ha+Ss+Ujr1cpF63Q54qZcY+uPvvpI5XMf+vT32bqQsy6w9YmBX1s/qLD1K5UHBCHcePDC5S98dt8/r44k
-8v3doYvWiQG2XhkI2bfjBtpz7XZhq9tp6a0t25+f6dhea6vj+s7cfGAvOcnPLU17yV0iUlUgJ4l7JrPkzXWTWW7m2noWurn2cBaZubbe2xU77TW07zsdN6zr
-We1pt0nQ4aMzh3UzaAQ0bAddP2wE3ebC/o5HWFBliPB373ti/Ujv698jNSIwcTfC81ND78W3t/2e1LsFJqaAASITB8IkB5JLDhGj2/EPhHNOMN+d2dIsdha3
-LtvBkY63kP5N+LgmHbWID6LE8RaqRZykLBZvlsXRfvpE04AakYVc3yBpE/Px3SRMp4SsMZA0gHmI1/aVIFLFIxG4uesACXOiBJkqGomAzfsnSZibSqEf8+4T
-0TjCedttdWZn+19eUgup/XH0OlE5/HFMA2nqSPKoRd8pBeVbpWBLEsmGaduzF/0cvfJ6hrXI8u04s679bjuAr8rSIDJAZG7aTaQ2SqgpAROogsGJUSL1oIR6
-TCDPHYYI0xIYyZqAwODYrO20dStZHyDBP/9navWxKKDbyS2pZcqnMtLcBncQqbKEqgrU7NlAe6iQQOX6kWXebpv01FVK+kgamD1JpA5KqKMCCeddxpYk1DEB
-U6AKQWQ+8R4iFUio4wKmRBWSyFzZTKSOSqinBXqebna8ln8V871l7THFSb4lt3MEBRIoEIY7S9q9yUplSdx+pZI+03GtZMRuvDR4Q8tFn244qG7yUK5DqR2s
-Ev+BTPyp9if72n9YrJ4NmfjToR+Lvzdv+x/veBogAeTING4YSzuIuz/ObOCWU+sPqoyiGxsN36aeE09p6PlGG80abcwP+B7DSHYdEjByfY1ljmurJXbz90v/
-Wo3vlzVpWJ/nRnlaQj2XlfdLHOozEupsrs2+woZflFBf4zYTcZud48l4VkJ9U8A0RBUGkfl8nUh9Q0JdEDALsooCkXmeLb8loV4WGF7S2ovaaoAw5viPcrP1
-hTHsazfAHSRwB7G2mtpZ1i0iyrBO123t9RzCUjqq5rXttSbmOmx39fhCkn8tflfcOnX9l4hsauaumnK3MtofMidz98IJ7pfjEuoUkydi8p5iy5MS6jMCkDF3
-p3nyfiIeUaYhY+7OMHhKQj0jMDbfabcyojhwr9PqcqNl7MXKSD5rgbOofX6wo0yozXm2G+T2x0lVVmXV1Lc+OfrPsVqkYuZkY8KJVcEoUcOARONuZLRY6yJ8
-DeP3QQAxMdZ2TBI17mV4JzJhWffDI2rcx/g44wYifqyHIjc7GZ9ivCAieVkTqBM1xhnfw3hRVlEksnZhhqjxMON7GS/JavQAV9hN1JhmvM142aiiTGQ5kZ95
-xk9C4J4KqqjwozrCjzN+CgJjnSOu9q6+Ucb8eTt3z5Sufc+ELTuwZ2xfU+3DntfJSmk3A2dZp2aL9tEJRggZ1nVbuu0sayp5upVZat+35/Tq10f6to4HcOjp
-RcdtaY/gX9/I8adtL3BsQvu/JrVYVfvADmT3/5pD8dtdegssnA1pM/2VW+RPEupSrpne5Knxdwn171wz/Ysn0SWJOrJmusKPgMsSDSNSy3isFnDV6ly0AWSz
-KK/RkUgsRiyWwUgUA4yvyYvlzqj41VTTZRmLZR12JJreEIki7sVBEhjMhpdHRAk27NqLOvko2XM6eXCEjl/vuq7jEuYS5sce7+qubiXdHPL7sevFZU6wtu0H
-rCJCqqOa77jNnOPV5Uv+dVqg/wwAB0ZasA==
+eNqsV29sHGfxnnnfPe/ZsX3e7rVy+vtFVyemSkxJnDSoxWo42zi0NqH1e5eoJUo/rG9f+zY+7x27e06MYl0iIoWKFIgoqKVUtFKCqBQEDQTCF1SFDygqVVHF
+BwRCpeIDoFJEUYSCRLtodm//2NSpk/TT3T47OzvzzDzzzg7rmVFlZ88bGWBiItPhf3rb8svn3vnTJcAsMP0l7uhvszl9L78PmH9qz9ixt+785CXQenliCKg/
+qVzQX+QqwL3n+IOoLykqgD87/Js3luf3vw7aHQhA0L3fUHYhKP6pP3zlON527Fx4J8Po1t7MCALqzyhHAP0tj//9nrEtl98FcQfGz2Z2kcFkpgjov3bmE/Kn
+B166SAYscvGzjtBF5s+A/mMT0+q+obPfTb39Ssc4vX3o+cO/f2+59au28wzSPUudomdf7aDXX+1/bbJ17Vr62SV1iJ798lv7Hv7l46/8th158OgVNQhsWaXA
+nLM/uO1HXzx/MZ2ayG4mgysq+a4e23i+8eYrF9IenssOkYHIkofP/N8DzeHv/PXXIHpRSVgOLPWBrgv6C9nwmUcR0D/0bMfoe8+e+BtZY8qagtY/t+GyvqmL
+rDd2Fcj6wSsPd37zU1/9BVlnUtYZstZ6f6cf2BAEvOE+Buh/YdJ8deruO0+RNVsdycbc67rWS/96eonvrYcuXfvW1w/8a3XYQSBCu6xvzJHr23M+BWLZnnRs
+o5bZYddNucM03OpM3XDMHZbtWnNVz2hY0d/tFaNhNwBEP2KqA7eNJ0xpHxlPiNAGSkme2sDhJA1tYCYJUxsotSbDN7TK0nWtuu2X5Kx0pF0BlP4jM4dlxSt7
+kDO8pptcqoYn/bLXrMw/WncA50UWmf/Hjy5t6Wu9+HMQfQzH7kL/4kTv3fiT4TdB/D/DsQnEbgAND/pResAbFgChO/Gf6M9ZXrU5s73SUV/YsWh4R+rOfPwb
+UfW+TBUCqgAix9uhENAVE9yxXoJH2mQATCOKPM+kFIyRYLUzU8C0J1RMJIqRFLVlutdUkcXaw0hqmnUQmGaoyGNtYSQl7cA4MG1SRSUWD0Yi0faMANN2qr4b
+VsgFgFH0q4Zt1mdn21dOVDUu3VFs1YNKuaNYDP+N4jRizA9GyRaC65in7I3ytD0KaXDacIwFN1UDvpZhIbD8MN5Zkm6z5qErslwBUBBA2zYFILZyFBMMNcQ8
+Ejg2AiAe4CgeY5gmEXsBpzliXyIiQAKLs4ZVk2Z0vxsY/f3A1ErFIKBbyS0qasynUOLcenYBiCxHkWdYMGY96WAnMOxcO7LE2y2THruKSe+LAzPGAcQhjuIo
+w4jzJmENjuIYQ41hHhmAtrQZQHgcxXGGGsc8cgBteQhAHOUonmLYcmSl7pjuKuZbi9IhiqN8Vbt+BDPAMAOYqzekvc5KJUnceqUiwcmwVjxgN7zVc13LBReu
+O83W+VKqg1rzVjT/waT5494fb/f+Q2zlkEiaPz40wuZvVQ33s3VHIgJDTJGpXDeWmheqP8ys+4ZTa0+shKLrG+VusZ8jT3HoaaGNJEIruh4dfdiXHKeA2Ld2
+jyWOCytbTL3JGAeLISXpQpNkBjmK4dSU+9jmdvV3M8zNW7YZqKEbUJ2XS9gDDHs+KGoiX/0weI1pXWt8EasS+5K1ZD2kktfcCk7Xf7C3t5vwYO+Pg3qGmHyK
+o3g+kcxzVP6nOYqzqdH1Ahl+m6P4Ho0uFo6uc3TanOUofshQU1geFQDt+yUAcZ6juMRQy/A8ZgC0i2T5Y47iZYa5hpROVJyi5T5CA6wttpwrbQ+7gGEX7dGy
+Iq1FaQJAgtWbtrnfsQAb8fivSsMxx+bqZLf6SMAo/0K43t04de2FkFdkuBRF3C2PtAf3yVQXnqAZdJyjOE3ksZC8J8jyJEfxNYbIQ+6epHb4Ujj2NYWH3J0h
+8DRH8TTDYrVeMxOiKHCnbjZpeCXshY0RXRY8a0G69M2GWcDCnGPYXur5MKnOFVlV5I1P4/YaXAgmA3GyNeJE78QRgLKCHMt3YUKLvinA+wnfjQwxJEbfieMA
+5XsIvh+TxtI/jg5AeTfho4QrGPCj7wnc3E/4BOEZFrSXPoYlgPIo4fsI7+B57ADQJ3EGoPwQ4fsJV3k++G4ROAVQnia8RnhWyWMWQLcCP1XCTyLDgU7MYyeA
+fiLAjxN+GhkW60ds6aw+pYtu1Uid3er7n92+aXjGjOFKKOx1nHpSSqPiWYsyNlswjo4RAphgTduUNWtRgupIM7GUrmvMyZUbXfyJEx5qviMXLNuUDqC7tpHl
+ThuOZxmAtf85/diK2nuGx5s3M4faz+do/lHrpLaokfYWVU3JSdLcMDmKRtw02gJhtXDdireo5sFktSrKo5bruUkKbsCkBIAYi/kAiM+GGONjXrRerZ0/ypsZ
+w+E3I3fmKfnBOPm3Kfm/cBRXU8m/Q4n+g6P4T2qW/JsG8VWOJUxmybt09F3jWFYCsYyGYkFq2hL1bDcmozgt0b5AK0qolZ5AE92E96e1cnvQ+/lY0lkeamUT
+7ookPRhoIhxFCZnB7E4TnLONBRldqMacTEh2S03btmzAuahCxc83ZVOa0TDz6ZOk6YRdHmE1w/VIRICxjAquZVfkWtWLPtnn4b8DAOJPMIc=
 `
