@@ -70,7 +70,7 @@ func newCommand() *cobra.Command {
 	flags.StringVar(&o.suite.Profiles, "profile", "", "write CPU, allocation and mutex profiles of each row of actors into this `directory`, which is created if needed")
 	flags.IntVar(&o.suite.Rounds, "rounds", 5, "measure each row this many times")
 	flags.DurationVar(&o.suite.For, "for", 0, "measure each row for this long in a round (default: a bench takes about two minutes at most)")
-	flags.IntVar(&o.suite.Many, "many", 100_000, "measure scale with up to this many exports, a hundredth as many sessions, and a two-thousandth as many vats; also scales the workloads of actors")
+	flags.IntVar(&o.suite.Many, "many", 100_000, "the size of the loads in serving, actors, idle and full")
 	return cmd
 }
 

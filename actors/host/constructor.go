@@ -5,7 +5,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 )
 
 // ConstructorKey is the context key of a *Scope whose constructor is running.
@@ -24,7 +24,7 @@ func ConstructionOf(ctx context.Context) *Construction {
 		return nil
 	}
 	var c Construction
-	for g := pool.CurrentGoroutine(); s != nil && s.isConstructing() && s.instance.constructor.Load() == uintptr(g); s = s.Host().parent {
+	for g := goroutine.Current(); s != nil && s.isConstructing() && s.instance.constructor.Load() == uintptr(g); s = s.Host().parent {
 		c.hosts = append(c.hosts, s.Host())
 	}
 	if len(c.hosts) == 0 {

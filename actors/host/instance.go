@@ -16,7 +16,7 @@ type Instance struct {
 	ending atomic.Pointer[ending] // nil until the instance is retired
 	isDown atomic.Bool            // see IsDown
 
-	constructor atomic.Uintptr // the pool.Goroutine that runs Config.Produce, or has run it
+	constructor atomic.Uintptr // the goroutine.Handle that runs Config.Produce, or has run it
 
 	// host.mu guards these.
 	methods  methods

@@ -10,7 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/base/errcode"
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 )
 
 // state is the state of a Host. This file and dormant.go make all transitions.
@@ -106,7 +106,7 @@ func (x *Instance) construct(failed func(reason any)) {
 	if hasReturned = produce == nil; hasReturned { // The actor has stopped meanwhile.
 		return
 	}
-	x.constructor.Store(uintptr(pool.CurrentGoroutine()))
+	x.constructor.Store(uintptr(goroutine.Current()))
 	methods, shutdown := h.produceMethods(produce)
 	hasReturned = true
 

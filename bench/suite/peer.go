@@ -19,8 +19,7 @@ import (
 type role struct {
 	System     string
 	Transport  systems.Transport
-	Host       string       // the address of the host, for a broker or idle connections; otherwise ""
-	Idle       int          // how many idle connections to the host the peer opens; if it is not 0, the peer serves nothing
+	Host       string       // the address of the host, for a broker; otherwise ""
 	HasActors  bool         // System is one of systems.Runtimes
 	RunsChains bool         // The peer calls the broker at Host.
 	Workload   int          // if not 0, the peer runs this one of workloads.All(Size), counted from 1
@@ -36,12 +35,7 @@ func (r role) serve() (*systems.Server, error) {
 	if s == nil {
 		return nil, fmt.Errorf("no system is called %q", r.System)
 	}
-	if r.Idle == 0 {
-		return s.Serve(r.Transport, r.Host)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), replyTime)
-	defer cancel()
-	return s.Idle(ctx, r.Transport, r.Host, r.Idle)
+	return s.Serve(r.Transport, r.Host)
 }
 
 // A reply is a line of JSON that a peer process prints. The first reply has its address. Each later one answers a request.
@@ -98,8 +92,6 @@ func servePeer(argument string) {
 	case r.RunsChains:
 		alice := dialChains(r)
 		caller, server.Close = alice, alice.Close
-	case r.System == grainSystem:
-		caller = serveGrains()
 	default:
 		server = must(r.serve())
 	}

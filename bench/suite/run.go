@@ -20,8 +20,7 @@ type Config struct {
 	// Only, if not nil, selects subjects. It must match the text "What System" of a row. Only the bench actors applies it to
 	// rows of memory.
 	Only *regexp.Regexp
-	// Many is the largest number of exports in the bench scale. The numbers of sessions and vats are a hundredth and a
-	// two-thousandth of it. It also scales the actor workloads, whose standard size is 100,000.
+	// Many scales the loads of serving and idle, and the actor workloads. The standard size is 100,000.
 	Many int
 	// Profiles, if not "", is an existing directory for profiles of the processes of the bench actors.
 	Profiles string
@@ -52,13 +51,8 @@ var Benches = []Bench{
 	{"forward", "a call that the broker forwards to the host", 25, setUpForward},
 	{"actors", "standard workloads, one-way messages, calls and spawning, beside protoactor-go", 50, setUpActors},
 	{"local", "a call on an object of the same vat", 12, setUpLocal},
-	{"scale", "what it costs to have many", 30, setUpScale},
-	{"saved", "references that outlive their host are saved and restored", 30, setUpSaved},
-	{"keys", "calls on durable objects, which three nodes share in PostgreSQL", 60, setUpKeys},
-	{"transfers", "messages between durable objects in PostgreSQL, beside SQL transactions", 60, setUpTransfers},
 	{"idle", "reads, writes and messages for idle and for active durable objects, beside plain SQL", 90, setUpIdle},
 	{"full", "reads and writes on nodes that are full of durable objects", 90, setUpFull},
-	{"web", "a call of a page, over one WebSocket", 30, setUpWeb},
 }
 
 // Run runs the bench and returns its rows.

@@ -124,8 +124,6 @@ var (
 	VatworkCapnpGo = register(vatwork{isCapnpGo: true}.system("vatwork-capnpc-go"))
 	// GoCapnp is the rpc package of go-capnp. It has no handoffs: calls on a capability of a third vat pass through the broker.
 	GoCapnp = register(System{"go-capnp", serveGoCapnp, dialGoCapnp})
-	// VatworkWeb is package web. Its client sends what the npm package capnweb would.
-	VatworkWeb = register(System{"vatwork-web", serveWeb, dialWeb})
 	// GRPC is grpc-go. Its messages are plain bytes without protobuf, which is the fastest way to use it.
 	GRPC = register(System{"grpc", grpcSystem{}.serve, grpcSystem{}.dial})
 	// GRPCMetrics is GRPC with the default metrics of its OpenTelemetry plugin at both ends.

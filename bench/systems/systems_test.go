@@ -36,7 +36,7 @@ func wantNoError(t *testing.T, err error) {
 func TestCalls(t *testing.T) {
 	for name, s := range All {
 		for _, over := range []Transport{TCP, TLS, Unix} {
-			if s == VatworkWeb && over != TCP || (s == VatworkNode || s == VatworkCluster || s == VatworkBusy) && over != TLS {
+			if (s == VatworkNode || s == VatworkCluster || s == VatworkBusy) && over != TLS {
 				continue
 			}
 			t.Run(name+"/"+string(over), func(t *testing.T) {
@@ -94,21 +94,6 @@ func useBroker(t *testing.T, broker Object) {
 	}
 }
 
-// TestMesh makes more handoffs than NewMesh has fetched capabilities for.
-func TestMesh(t *testing.T) {
-	for _, vats := range []int{3, 7} {
-		m, err := NewMesh(t.Context(), vats)
-		if err != nil {
-			t.Fatal(err)
-		}
-		wantNoError(t, m.Stock(t.Context(), 100))
-		for range 100 {
-			wantNoError(t, m.Handoff(t.Context(), []byte("given")))
-		}
-		wantNoError(t, m.Close())
-	}
-}
-
 // TestHold calls a server while this process holds many of its objects.
 func TestHold(t *testing.T) {
 	for _, s := range []*System{Vatwork, GoCapnp} {
@@ -119,21 +104,5 @@ func TestHold(t *testing.T) {
 		}
 		wantNoError(t, held[999].Echo(t.Context(), []byte("held")))
 		wantNoError(t, held.Close())
-	}
-}
-
-// TestIdle calls a server that has many idle connections.
-func TestIdle(t *testing.T) {
-	for _, s := range []*System{Vatwork, GoCapnp} {
-		c, host := start(t, s, TCP, "")
-		idle, err := s.Idle(t.Context(), TCP, host, 40)
-		if err != nil {
-			t.Fatal(err)
-		}
-		wantNoError(t, c.Echo(t.Context(), []byte("served")))
-		wantNoError(t, idle.Close())
-		if _, err := s.Idle(t.Context(), TCP, "plain|127.0.0.1:1", 3); err == nil {
-			t.Errorf("%s: Idle succeeded without a server", s.Name)
-		}
 	}
 }

@@ -34,7 +34,7 @@ func (l level) String() string {
 }
 
 // goroutineBytes is the heap that stays for each goroutine of a process's peak. Go never frees its descriptor of 480 bytes, and
-// pool.Local keeps a slot for that.
+// goroutine.Local keeps a slot for that.
 const goroutineBytes = 600
 
 // ownHeap returns the heap without that memory.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 )
 
 // A kind says whether a stop reports the loss of a message.
@@ -20,10 +20,10 @@ const (
 )
 
 // receiving has the member whose message each goroutine handles.
-var receiving pool.Local[Member]
+var receiving goroutine.Local[Member]
 
 // Receiving returns the member whose message the calling goroutine handles, or nil.
-func Receiving() *Member { return receiving.Of(pool.CurrentGoroutine()) }
+func Receiving() *Member { return receiving.Of(goroutine.Current()) }
 
 // IsOfProgram reports whether msg is a message of the program that it expects to arrive, and no notice of protoactor.
 func IsOfProgram(msg any) bool {
@@ -57,7 +57,7 @@ var jobSenders [1024]atomic.Uint64
 
 // isTick reports whether the calling goroutine is a repeating timer.
 func isTick() bool {
-	_, id := pool.CurrentGoroutine().Identity()
+	_, id := goroutine.Current().Identity()
 	known := &jobSenders[id%uint64(len(jobSenders))]
 	if id != 0 && known.Load() == id {
 		return false

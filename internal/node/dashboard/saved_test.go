@@ -62,8 +62,8 @@ func TestSavedShared(t *testing.T) {
 	if code := revoke("unknown"); code != http.StatusNotFound || s.reads != 1 {
 		t.Errorf("revoking an unknown reference = %d, want %d", code, http.StatusNotFound)
 	}
-	if code := revoke(shelved); code != http.StatusSeeOther {
-		t.Errorf("revoking a reference = %d, want %d", code, http.StatusSeeOther)
+	if code := revoke(shelved); code != http.StatusOK {
+		t.Errorf("revoking a reference = %d, want %d", code, http.StatusOK)
 	}
 	if d := p.saved(""); len(d.All) != 0 || s.reads != 2 {
 		t.Errorf("saved() = %+v after %d readings, want none after 2", d, s.reads)

@@ -107,7 +107,7 @@ func TestWrongValues(t *testing.T) {
 		`{"Int32": 5}`:                      `no field "Int32" (did you mean int32?)`,
 		`{"inner": {"x": 1}`:                "unexpected EOF",
 		`{"int32": 5} {"int32": 6}`:         "more than one value",
-		`{"int32": 5,}`: "trailing comma",
+		`{"int32": 5,}`:                     "trailing comma",
 	} {
 		if _, err := placeNew(x.Schemas, valuesID, text); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("Message() of %s = %v, want an error with %q", text, err, says)

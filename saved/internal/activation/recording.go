@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 )
 
 var errOuterContext = errors.New("saved: Send: its function has used the method's context: use the one that the function is given")
@@ -13,7 +13,7 @@ var errOuterContext = errors.New("saved: Send: its function has used the method'
 // take effect at once, with or without the write.
 func Recording(ctx context.Context, f func() error) error {
 	c := methodOf(ctx)
-	c.recorder.Store(uintptr(pool.CurrentGoroutine()))
+	c.recorder.Store(uintptr(goroutine.Current()))
 	defer c.recorder.Store(0)
 	return f()
 }
@@ -21,6 +21,6 @@ func Recording(ctx context.Context, f func() error) error {
 // isRecording reports whether the calling goroutine is inside Recording. The method's other goroutines may use the same
 // context meanwhile.
 func (c *methodContext) isRecording() bool {
-	g := pool.Goroutine(c.recorder.Load())
-	return g != 0 && g == pool.CurrentGoroutine()
+	g := goroutine.Handle(c.recorder.Load())
+	return g != 0 && g == goroutine.Current()
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -210,7 +210,7 @@ func (p *promised) trace() trace {
 // trace follows the oldest item, because the others are behind it.
 func (b *backlog) trace() (t trace) {
 	for _, work := range b.e.outgoing.Running() {
-		if p := work.(*parcel); p.charge.HasEntered() && p.mode == streamed && b.includes(p) {
+		if p := parcelOf(work); p.charge.HasEntered() && p.mode == streamed && b.includes(p) {
 			t = p.trace()
 			break
 		}
@@ -276,10 +276,10 @@ func (w *wait) isBlocking() bool {
 
 // isBlockedBy reports whether the method of m is blocked while g waits with ctx: g runs the method, or a task that the
 // method waits for.
-func (m *Incoming) isBlockedBy(ctx context.Context, g pool.Goroutine) bool {
+func (m *Incoming) isBlockedBy(ctx context.Context, g goroutine.Handle) bool {
 	t, _ := ctx.Value(taskKey{}).(*task)
 	if t == nil {
 		return m.runsOn(g)
 	}
-	return g == t.goroutine && slices.ContainsFunc(t.waiters(), func(g pool.Goroutine) bool { return m.isBlockedBy(t.Context, g) })
+	return g == t.goroutine && slices.ContainsFunc(t.waiters(), func(g goroutine.Handle) bool { return m.isBlockedBy(t.Context, g) })
 }

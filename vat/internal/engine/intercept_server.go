@@ -9,8 +9,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/internal/base/syncutil"
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 	"github.com/vatwork/vatwork/internal/core/capability"
 )
 
@@ -95,7 +95,7 @@ func (c *Served) finish(err error) {
 type interception struct {
 	*Served
 	next      func(context.Context) error
-	goroutine pool.Goroutine // that runs the interceptor
+	goroutine goroutine.Handle // that runs the interceptor
 
 	open         int // calls of run that haven't returned
 	isOver       bool
@@ -105,7 +105,7 @@ type interception struct {
 
 // Intercept calls an interceptor with a guarded version of next. It returns nil only if next has.
 func (c *Served) Intercept(next func(context.Context) error, interceptor func(next func(context.Context) error) error) (err error) {
-	x := &interception{Served: c, next: next, goroutine: pool.CurrentGoroutine()}
+	x := &interception{Served: c, next: next, goroutine: goroutine.Current()}
 	hasReturned := false
 	defer func() {
 		c.mu.Lock()
@@ -133,7 +133,7 @@ func (x *interception) run(ctx context.Context) (err error) {
 	err = errNextPanicked
 	defer func() {
 		var reason any
-		if pool.CurrentGoroutine() != x.goroutine { // No supervisor is above this frame.
+		if goroutine.Current() != x.goroutine { // No supervisor is above this frame.
 			reason = recover()
 		}
 		if reason != nil {

@@ -133,11 +133,7 @@ func (o *object) takesMessages() bool {
 	work := o.box.Current()
 	m := callOf(work)
 	if m == nil {
-		switch work.(type) {
-		case nil, *Message, *series:
-			return true
-		}
-		return false
+		return work == nil || seriesOf(work) != nil
 	}
 	if m.wentOn.Load() {
 		return true

@@ -10,19 +10,19 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/base/errcode"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/internal/base/syncutil"
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/streams"
 )
 
 // A task is a function that Start runs, and its context. Its waits block a method only while that waits for the task.
 type task struct {
-	context.Context                 // given, or one that outlasts the method of given
-	given           context.Context // by the caller of Start
-	sentWith        *sendContext    // of given; may be nil
-	options         callctx.Options // of the function's calls
-	goroutine       pool.Goroutine  // runs the function
+	context.Context                  // given, or one that outlasts the method of given
+	given           context.Context  // by the caller of Start
+	sentWith        *sendContext     // of given; may be nil
+	options         callctx.Options  // of the function's calls
+	goroutine       goroutine.Handle // runs the function
 	starter         streams.Sender
 	err             error         // of the function; set before isDone
 	awaited         chan struct{} // closed when isAwaited is set; nil without sentWith
@@ -32,10 +32,10 @@ type task struct {
 	hasSent    bool
 	isDone     bool
 	isAwaited  bool
-	waiting    []pool.Goroutine // in wait
-	vat        *Engine          // of the last call that has failed, or nil
-	method     *capnp.Method    // of that call
-	unreceived *unreceived      // may be nil
+	waiting    []goroutine.Handle // in wait
+	vat        *Engine            // of the last call that has failed, or nil
+	method     *capnp.Method      // of that call
+	unreceived *unreceived        // may be nil
 }
 
 // taskKey is the context key of the *task.
@@ -107,7 +107,7 @@ func (t *task) outlastMethod() (end func()) {
 var errStartPanicked = errcode.With(errors.New("the function of vat.Start panicked, or called runtime.Goexit"), errcode.Panicked)
 
 func (t *task) run(f func(context.Context) error, end func()) {
-	t.goroutine, t.err = pool.CurrentGoroutine(), errStartPanicked
+	t.goroutine, t.err = goroutine.Current(), errStartPanicked
 	defer t.finish()
 	defer end()
 	log := slog.Default()
@@ -157,7 +157,7 @@ func (t *task) wait() error {
 	t.isAwaited = true
 	t.unreceived.end(false)
 	for !t.isDone {
-		t.waiting = append(t.waiting, pool.CurrentGoroutine())
+		t.waiting = append(t.waiting, goroutine.Current())
 		t.changed.Wait()
 	}
 	t.waiting = nil
@@ -165,7 +165,7 @@ func (t *task) wait() error {
 }
 
 // waiters returns the goroutines that wait for t.
-func (t *task) waiters() []pool.Goroutine {
+func (t *task) waiters() []goroutine.Handle {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.waiting

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/actors/host"
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 )
 
 // This file records what methods wait for. Deadlock detection and Active.WaitsFor read the records, and deadlock_waits.go
@@ -18,9 +18,9 @@ type wait struct {
 	method    *Incoming
 	ctx       context.Context
 	on        awaited
-	goroutine pool.Goroutine // that waits; 0 if it is unknown
-	job       *poolJob       // that counts the wait; may be nil
-	isOfActor bool           // ctx is that of the method's actor, so the record counts only if it blocks the method.
+	goroutine goroutine.Handle // that waits; 0 if it is unknown
+	job       *poolJob         // that counts the wait; may be nil
+	isOfActor bool             // ctx is that of the method's actor, so the record counts only if it blocks the method.
 
 	// The method's mutex guards these:
 	next       *wait
@@ -34,7 +34,7 @@ type wait struct {
 func waitFor(ctx context.Context, on awaited, block func()) (isFollowed bool) {
 	var w *wait
 	if m, isOfActor := waiterOf(ctx); m != nil {
-		w = m.beginWait(ctx, on, pool.CurrentGoroutine(), isOfActor)
+		w = m.beginWait(ctx, on, goroutine.Current(), isOfActor)
 		if c, isCall := on.(SentCall); m.binding != nil && !(isCall && c.isDirect) {
 			m.at().LeaveReader() // The reader may hold the call's frame, or have to read its results.
 		}
@@ -73,7 +73,7 @@ func holderOf(ctx context.Context) *Incoming {
 }
 
 // beginWait adds a record to m, which may be nil. It may return nil. isOfActor says that m is from holderOf.
-func (m *Incoming) beginWait(ctx context.Context, on awaited, g pool.Goroutine, isOfActor bool) *wait {
+func (m *Incoming) beginWait(ctx context.Context, on awaited, g goroutine.Handle, isOfActor bool) *wait {
 	if m == nil {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (w *wait) end() (isFollowed bool) {
 }
 
 // runsOn reports whether g runs the method of m.
-func (m *Incoming) runsOn(g pool.Goroutine) bool { return runningOn.Of(g) == m }
+func (m *Incoming) runsOn(g goroutine.Handle) bool { return runningOn.Of(g) == m }
 
 // An awaited is a SentCall, a *promised, a *backlog, a *subscription or a *roomWait.
 type awaited interface{ vat() *Engine }
@@ -121,7 +121,7 @@ type awaited interface{ vat() *Engine }
 func spawnerOf(ctx context.Context) *Incoming {
 	if construction := host.ConstructionOf(ctx); construction != nil {
 		if h := construction.Spawner(); h != nil {
-			if m := bindingOf(h).holder(); m != nil && m.runsOn(pool.CurrentGoroutine()) {
+			if m := bindingOf(h).holder(); m != nil && m.runsOn(goroutine.Current()) {
 				return m
 			}
 		}

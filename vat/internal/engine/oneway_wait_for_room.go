@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/actors/host"
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/internal/core/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -169,7 +169,7 @@ func (w *roomWait) patience(search *cycleSearch, holdsUp bool, seen uint32) mail
 func (w *roomWait) findSender() (m *Incoming, holdsUp bool) {
 	m = IncomingOf(w.ctx)
 	if m == nil {
-		own := runningOn.Of(pool.CurrentGoroutine())
+		own := runningOn.Of(goroutine.Current())
 		if own == nil {
 			return nil, false
 		}

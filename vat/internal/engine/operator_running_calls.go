@@ -11,8 +11,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors/host"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/internal/base/stop"
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 	"github.com/vatwork/vatwork/internal/core/capability/meter"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -40,7 +40,7 @@ func (e *Engine) ActiveOnPlain() (all []Active) {
 	e.detector.mu.Lock()
 	bindings := maps.Clone(e.detector.blocked)
 	e.detector.mu.Unlock()
-	eachRunning(func(_ pool.Goroutine, m *Incoming) {
+	eachRunning(func(_ goroutine.Handle, m *Incoming) {
 		if m.e == e {
 			bindings[m.binding] = struct{}{}
 		}

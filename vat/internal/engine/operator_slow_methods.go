@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/internal/base/stop"
 	"github.com/vatwork/vatwork/internal/base/syncutil"
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 )
 
 // slowMethods logs the methods that block their object while no call waits, which a busyWatch never sees. A timer for each call would be
@@ -67,7 +67,7 @@ func (s *slowMethods) findOverdue(e *Engine) (overdue []Active) {
 	defer s.looking.Unlock()
 	s.isScheduled.Store(false)
 	var busy []*binding
-	eachRunning(func(_ pool.Goroutine, m *Incoming) {
+	eachRunning(func(_ goroutine.Handle, m *Incoming) {
 		if b := m.at(); m.e == e && !m.wentOn.Load() {
 			busy = append(busy, b)
 		}
@@ -113,7 +113,7 @@ func (s *slowMethods) claim(a Active) bool {
 }
 
 // eachRunning calls f for each goroutine of the process that is running a method. f must not keep m, which may be a frame.
-func eachRunning(f func(g pool.Goroutine, m *Incoming)) {
+func eachRunning(f func(g goroutine.Handle, m *Incoming)) {
 	inspectors.Add(1)
 	defer inspectors.Add(-1)
 	for g, m := range runningOn.All {

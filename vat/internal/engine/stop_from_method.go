@@ -7,7 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors/host"
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/internal/core/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -21,11 +21,11 @@ func (e *Engine) IsExcused(r *session.Response) bool {
 }
 
 // IsInMethod reports whether the calling goroutine is running a method or a callback, of any vat.
-func IsInMethod() bool { return runningOn.Of(pool.CurrentGoroutine()) != nil }
+func IsInMethod() bool { return runningOn.Of(goroutine.Current()) != nil }
 
 // ExcuseCaller implements kernel.Stop.ExcuseCaller. It also excuses the local methods that wait for the calling one.
 func (e *Engine) ExcuseCaller(s *host.Supervisor) {
-	m := runningOn.Of(pool.CurrentGoroutine())
+	m := runningOn.Of(goroutine.Current())
 	if m == nil || m.e != e && !slices.Contains(e.Mailboxes(s), &m.binding.box) {
 		return
 	}

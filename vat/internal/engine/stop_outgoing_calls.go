@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/vatwork/vatwork/actors/host"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/internal/base/stop"
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
@@ -77,7 +77,7 @@ func (e *Engine) makerOf(ctx context.Context) *Incoming {
 	m := IncomingOf(ctx)
 	if m == nil || m.Err() != nil {
 		if m = holderOf(ctx); !m.isCallback() || !m.direct().isDo {
-			m = runningOn.Of(pool.CurrentGoroutine())
+			m = runningOn.Of(goroutine.Current())
 		}
 		if !m.isCallback() {
 			return nil

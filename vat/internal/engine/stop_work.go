@@ -169,7 +169,7 @@ func (e *Engine) WatchMailbox(box *mailbox.Mailbox) { e.drain.watched.Store(box)
 // stopping vat. That sends no thin parcels, so none of these is reused.
 func (e *Engine) Sent() (all []Work) {
 	for _, work := range e.outgoing.Running() {
-		p := work.(*parcel)
+		p := parcelOf(work)
 		w, method := Work{Kind: KindStreamItem, parcel: p}, rpc.Method{Interface: p.method.InterfaceID, Ordinal: p.method.MethodID}
 		if p.mode == posted {
 			w.Kind = KindMessage
@@ -261,7 +261,8 @@ func (m *Incoming) isCallback() bool {
 // classAt returns the class of an entry. It runs under the mailbox's lock.
 func classAt(x *mailbox.Entry, place mailbox.Place) stop.Class {
 	if s := seriesOf(x.Work); s != nil {
-		m, isRunning := x.Work.(*Message)
+		m := messageOf(x.Work)
+		isRunning := m != nil
 		isExcused := isRunning && m.state.Load() == tied && m.Params().lifetimeNow() == excused
 		isCanceled := isRunning && m.state.Load() == tied && m.Params().Err() != nil
 		if isExcused || !isCanceled && s.batch != nil && s.caller.Stream != 0 && s.batch.e.mayAbort(s.batch.From, s.caller) {
@@ -303,27 +304,6 @@ func kindAt(x *mailbox.Entry, place mailbox.Place) (WorkKind, Handle) {
 		return KindCall, nil
 	}
 	return KindMessage, nil
-}
-
-func seriesOf(work any) *series {
-	if m, isMessage := work.(*Message); isMessage {
-		return m.use.series
-	}
-	s, _ := work.(*series)
-	return s
-}
-
-// sessionOf returns the session that the work of an entry has come by, or nil.
-func sessionOf(work any) *session.Session {
-	if s := seriesOf(work); s != nil && s.batch != nil {
-		return s.batch.From
-	} else if s != nil {
-		return nil
-	}
-	if m := callOf(work); m != nil {
-		return m.call.From
-	}
-	return nil
 }
 
 // outlastsStop reports whether the method of p is long-lived at a peer, or is waiting for this stop. It runs in a turn.

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"sync"
 
-	"github.com/vatwork/vatwork/internal/base/syncutil/pool"
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/streams"
 )
@@ -15,7 +15,7 @@ import (
 
 // CurrentSender returns the calling goroutine. Methods run on any goroutine, so it returns the object of one that has its turn.
 func CurrentSender() streams.Sender {
-	g := pool.CurrentGoroutine()
+	g := goroutine.Current()
 	if m := runningOn.Own(g); m != nil && !m.wentOn.Load() {
 		return m.at().asSender()
 	}
@@ -46,7 +46,7 @@ func OnBehalfOf(ctx context.Context, s streams.Sender) context.Context {
 // CallerFor returns who makes a call with ctx, which may be nil.
 func CallerFor(ctx context.Context) streams.Caller {
 	by := streams.Caller{Sender: CurrentSender()}
-	if m := runningOn.Own(pool.CurrentGoroutine()); m != nil { // It may have called Go since its items.
+	if m := runningOn.Own(goroutine.Current()); m != nil { // It may have called Go since its items.
 		by.For = m.at().asSender()
 	}
 	if ctx != nil {

@@ -41,9 +41,8 @@ func (b *binding) withdraw(m *Incoming) error {
 		if !matches(provenance(x.Work)) {
 			return
 		}
-		_, isSeries := x.Work.(*series)
 		switch c := callOf(x.Work); {
-		case isSeries:
+		case queuedSeriesOf(x.Work) != nil:
 			left += n
 		case c == nil || c.stage.load() >= running:
 		case p.OnlyCounts || x.Kind.IsMessage() && !takesMessages:
@@ -55,8 +54,8 @@ func (b *binding) withdraw(m *Incoming) error {
 	for _, c := range calls {
 		c.withdraw()
 	}
-	for _, x := range messages {
-		x.(*Message).begin().end(errWithdrawn)
+	for _, work := range messages {
+		messageOf(work).begin().end(errWithdrawn)
 	}
 	results, err := m.AllocResults(capability.WithdrawSize)
 	if err == nil {
@@ -71,22 +70,6 @@ func routeOf(x *mailbox.Entry) uint32 {
 		return c.Route
 	}
 	return 0
-}
-
-// provenance returns a call that has come the same way as the work of an entry, or nil. It runs under the mailbox's lock.
-func provenance(work any) *session.Call {
-	switch x := work.(type) {
-	case *Incoming:
-		return x.call
-	case *Message:
-		return provenance(x.use.series)
-	case *series:
-		if x.batch != nil {
-			return &session.Call{From: x.batch.From, Caller: x.caller, Route: x.batch.Route}
-		}
-		return &session.Call{Caller: x.caller, Route: x.entry.Tag}
-	}
-	return nil
 }
 
 // withdraw fails m, unless it has begun.

@@ -13,7 +13,7 @@ type Adapter struct {
 	*engine.Engine
 	hasStreams atomic.Bool // capnpc-go's code has sent a stream item.
 	servers    servers
-	asking     atomic.Uintptr // the pool.Goroutine that is in Ask, or 0
+	asking     atomic.Uintptr // the goroutine.Handle that is in Ask, or 0
 }
 
 var warnOfVersion sync.Once

@@ -15,7 +15,7 @@ func IsGuest(s *session.Session) bool { return peerOf(s).isGuest() }
 // isGuest reports whether the peer is neither a member of the cluster nor on its allowlist. Of two-party peers, those of an untrusted
 // listener are guests. A vat without a cluster has no others.
 func (p *peer) isGuest() bool {
-	if p.session.Relation() == session.Member || p.isVouchedFor {
+	if p.session.WasListed() || p.isVouchedFor {
 		return false
 	}
 	if transport.VatID(p.id).IsTwoParty() {

@@ -18,7 +18,7 @@ func (p *peer) locate(c transport.Conn, listed []string) {
 	p.isNear = isNear(c.RemoteAddr())
 	p.session.SetRemoteAddr(tcpAddr(c.RemoteAddr()))
 	p.session.Clock = session.PeerClock{Stamp: c.Peer().Clock(), At: time.Now()}
-	p.session.RefusesGuests = c.Peer().RefusesIntroduced
+	p.session.SetRefusesGuests(c.Peer().RefusesIntroduced)
 	p.session.Locate(listed, slices.DeleteFunc(announced, isNear), near, p.isNear)
 	if len(listed) > 0 || transport.VatID(p.id).IsTwoParty() || !isClient(c.Local().Addrs()) {
 		return

@@ -18,8 +18,8 @@ import (
 
 // forgottenCalls are the calls of a peer that go on although nobody needs them.
 type forgottenCalls struct {
-	forgotten map[*Response]uint64 // with the number of each, which gives their order
-	forgot    uint64               // the latest number
+	calls  map[*Response]uint64 // with the number of each, which gives their order
+	latest uint64               // the latest number
 }
 
 // LetBegin lets the call of r begin before it is canceled.
@@ -41,9 +41,9 @@ func (r *Response) forget() (goesOn bool) {
 	if r.crossing() != nil && r.call == nil { // No object is going to answer it: see crossing.returned.
 		return false
 	}
-	if charge := r.charge; charge != nil && charge.session.forgotten[r] == 0 {
-		charge.session.forgot++
-		charge.session.forgotten[r] = charge.session.forgot
+	if charge := r.charge; charge != nil && charge.session.forgotten.calls[r] == 0 {
+		charge.session.forgotten.latest++
+		charge.session.forgotten.calls[r] = charge.session.forgotten.latest
 	}
 	if r.isRunning() && !r.call.isCanceled {
 		r.call.isCanceled, r.vat.work.Canceled = true, append(r.vat.work.Canceled, r.call)
@@ -83,8 +83,8 @@ func (r *Response) releaseUnfinished() {
 
 // loseForgotten ends the forgotten calls of the peer that still wait: see answer.onSessionLost. Methods end by themselves.
 func (s *Session) loseForgotten() {
-	inOrder := func(a, b *Response) int { return cmp.Compare(s.forgotten[a], s.forgotten[b]) }
-	for _, response := range slices.SortedFunc(maps.Keys(s.forgotten), inOrder) {
+	inOrder := func(a, b *Response) int { return cmp.Compare(s.forgotten.calls[a], s.forgotten.calls[b]) }
+	for _, response := range slices.SortedFunc(maps.Keys(s.forgotten.calls), inOrder) {
 		if !response.isRunning() {
 			response.mustBegin = false
 			response.call.cancel()

@@ -77,10 +77,10 @@ func (a *answer) awaitCaller(msg *rpc.Message) {
 		return
 	}
 	caller.refer(a.s)
-	if caller.graceDeadline == 0 && !caller.hasEnded() {
+	if caller.connectWait.graceDeadline == 0 && !caller.hasEnded() {
 		v.absent.graceUntil = v.now + connectGrace
-		caller.graceDeadline = v.await("", connectGrace, func() {
-			caller.isGraceOver = true
+		caller.connectWait.graceDeadline = v.await("", connectGrace, func() {
+			caller.connectWait.isGraceOver = true
 			caller.answerWaiting()
 		})
 	}
@@ -122,7 +122,7 @@ func (v *Core) ForwardersFor(peer rpc.VatID) (all []rpc.VatID) {
 // answerWaiting continues the calls that wait for s, which has opened, has ended, or takes too long to connect.
 func (s *Session) answerWaiting() {
 	absent := &s.vat.absent
-	delete(s.vat.deadlines, s.graceDeadline)
+	delete(s.vat.deadlines, s.connectWait.graceDeadline)
 	if s.isResponsive() {
 		absent.invited = slices.DeleteFunc(absent.invited, func(i invitation) bool { return i.peer == s.peer })
 	}
@@ -147,7 +147,7 @@ func (a *answer) relayIfReady() {
 	}
 	v := a.s.vat
 	place := v.absent.places[a]
-	if s := v.sessions[place.caller]; s == nil || s.hasEnded() || s.silent != nil || s.graceDeadline == 0 || s.isGraceOver || place.isUrgent {
+	if s := v.sessions[place.caller]; s == nil || s.hasEnded() || s.silence.why != nil || s.connectWait.graceDeadline == 0 || s.connectWait.isGraceOver || place.isUrgent {
 		a.Receive(msgAnnounce{isConnected: false})
 	}
 }

@@ -54,7 +54,7 @@ func TestAwaitedAnnouncementLeads(t *testing.T) {
 			b := newTestbed()
 			if tt.isFull {
 				b.v.cfg.Limits.Answers = 3
-				b.v.Session("caller").announced = 2
+				b.v.Session("caller").thirdParty.announced = 2
 			}
 			b.v.Session("caller").Open(AllFeatures)
 			for i, target := range []rpc.Target{{}, {OnAnswer: true, ID: 0, Path: paths[0]}, {OnAnswer: true, ID: 1, Path: paths[0]}} {

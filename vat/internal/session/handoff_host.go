@@ -22,7 +22,7 @@ func (a *answer) provide(at rpc.Introduction, recipient rpc.VatID, export *targe
 	var err *rpc.Exception
 	if provisions.IsProvided(at) {
 		err = errNonceUsed
-	} else if limit := session.vat.cfg.Limits.Provisions; session.provisionsHere >= limit && recipient != session.peer { // see retrieve
+	} else if limit := session.vat.cfg.Limits.Provisions; session.load.provisionsHere >= limit && recipient != session.peer { // see retrieve
 		err = session.vat.Overloaded("Provisions", limit, "capabilities that one vat provides to others")
 		provisions.Withdraw(at, err) // the recipient continues through its vine
 		if limited := session.vat.cfg.Limited; limited != nil {
@@ -35,7 +35,7 @@ func (a *answer) provide(at rpc.Introduction, recipient rpc.VatID, export *targe
 		}
 		return
 	}
-	session.provisionsHere++
+	session.load.provisionsHere++
 	a.provided = append(a.provided, at) // first: if the turn fails, the end of a withdraws the provision
 	export.Hold()
 	provisions.Provide(at, recipient, export, func() { a.Receive(msgClaimed{}) })
@@ -57,7 +57,7 @@ func (v *Core) IntroducersOf(recipient rpc.VatID) []rpc.VatID {
 
 // Deliver implements provision.Accepter.
 func (a *answer) Deliver(capability graph.Destination) {
-	a.s.accepts--
+	a.s.load.accepts--
 	a.reportDelivered(capability) // first: Return may free a
 	a.response.Return(rpc.Sole{}, 0, []graph.Destination{capability})
 }
@@ -74,7 +74,7 @@ func (a *answer) reportDelivered(capability graph.Destination) {
 
 // Refuse implements provision.Accepter. The peer then resends the calls that it pipelined on the Accept.
 func (a *answer) Refuse(err error) {
-	a.s.accepts--
+	a.s.load.accepts--
 	a.response.Fail(err)
 }
 
@@ -83,7 +83,7 @@ func (a *answer) Refuse(err error) {
 // for another vat, kept the answer alive.
 func (a *answer) cancelAccept() {
 	if a != nil && a.kind == answersAccept {
-		a.s.accepts--
+		a.s.load.accepts--
 		a.s.vat.provisions.Forget(a.introduction, a)
 	}
 }

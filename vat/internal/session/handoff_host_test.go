@@ -106,8 +106,8 @@ func TestPassedOnAtOnce(t *testing.T) {
 					s.Receive(&rpc.Message{Kind: rpc.Release, ID: m.Cap.ID, Count: 1})
 				}
 			}
-			if left := s.Entries(10); len(left) > 0 || s.accepts+s.provisionsHere > 0 {
-				t.Errorf("%s; the session with %s has %v left, %d Accepts and %d provisions", where, id, left, s.accepts, s.provisionsHere)
+			if left := s.Entries(10); len(left) > 0 || s.load.accepts+s.load.provisionsHere > 0 {
+				t.Errorf("%s; the session with %s has %v left, %d Accepts and %d provisions", where, id, left, s.load.accepts, s.load.provisionsHere)
 			}
 		}
 		if x.v.provisions.Len()+len(x.v.deadlines) > 0 || object.holds != 1 {

@@ -25,8 +25,8 @@ func (q *question) checkAccept() {
 // call, so their host is only asked for a sign of life.
 func (q *question) overdue() *rpc.Exception {
 	session, limits := q.s, &q.s.vat.cfg.Limits
-	if session.silent != nil && q.mayFallBack() {
-		return session.silent
+	if session.silence.why != nil && q.mayFallBack() {
+		return session.silence.why
 	}
 	if a := q.openAccept; a.vineProbe != nil && session.heardAt >= a.since+vineProbeEvery {
 		if e := a.vineProbe.failure; e != nil && e.Type == rpc.Disconnected {

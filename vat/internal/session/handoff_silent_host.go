@@ -17,7 +17,7 @@ import (
 
 // silence is a session's state for this.
 type silence struct {
-	silent     *rpc.Exception // why the peer is avoided, or nil
+	why        *rpc.Exception // the peer is avoided, or nil
 	isProbed   bool           // a probe was sent since the latest answer
 	isAnswered bool           // see TakeAnswered
 }
@@ -27,8 +27,8 @@ var errSilent = errors.New("the peer is silent")
 
 // TakeAnswered reports whether the peer has answered since the last call.
 func (s *Session) TakeAnswered() bool {
-	is := s.isAnswered
-	s.isAnswered = false
+	is := s.silence.isAnswered
+	s.silence.isAnswered = false
 	return is
 }
 
@@ -39,29 +39,29 @@ func (q *question) mayReturnLate() bool {
 }
 
 // IsSilent reports whether the peer has neither answered nor connected since SetSilent.
-func (s *Session) IsSilent() bool { return s.silent != nil }
+func (s *Session) IsSilent() bool { return s.silence.why != nil }
 
 // isResponsive reports whether the session is open, and its peer isn't silent.
-func (s *Session) isResponsive() bool { return s.IsOpen() && s.silent == nil }
+func (s *Session) isResponsive() bool { return s.IsOpen() && s.silence.why == nil }
 
 // Probe asks the peer for an answer, unless it has been asked. It reports whether an answer is due.
 func (s *Session) Probe() bool {
-	if !s.isProbed && s.IsOpen() && s.roomForQuestions(1) == nil {
+	if !s.silence.isProbed && s.IsOpen() && s.roomForQuestions(1) == nil {
 		s.Bootstrap().Release() // Every vat answers it.
-		s.isProbed = true
+		s.silence.isProbed = true
 	}
-	return s.isProbed
+	return s.silence.isProbed
 }
 
 // noteReturn counts a Return as an answer, after that was handled.
 func (s *Session) noteReturn(mayBeLate bool) {
 	switch {
 	case !s.IsOpen():
-	case mayBeLate && s.isProbed:
-		s.isAnswered = s.silent == nil // The probe may be behind uploads, so the peer gets more time.
+	case mayBeLate && s.silence.isProbed:
+		s.silence.isAnswered = s.silence.why == nil // The probe may be behind uploads, so the peer gets more time.
 	default:
-		s.isAnswered, s.isProbed = true, false
-		if s.silent != nil {
+		s.silence.isAnswered, s.silence.isProbed = true, false
+		if s.silence.why != nil {
 			s.endSilence()
 			s.answerWaiting()
 		}
@@ -74,18 +74,18 @@ func (s *Session) NoteWorkingLink() { s.noteReturn(false) }
 // endSilence lets the handoffs that have avoided the peer go direct.
 func (s *Session) endSilence() {
 	s.takePart()
-	s.silent = nil
+	s.silence.why = nil
 	s.RetryDetours()
 }
 
 // MayAwaitPeer is a quick test for AwaitsPeer: if it is false, so is that.
-func (s *Session) MayAwaitPeer() bool { return s.openAccepts+s.announced > 0 }
+func (s *Session) MayAwaitPeer() bool { return s.openAccepts+s.thirdParty.announced > 0 }
 
 // AwaitsPeer reports whether something waits for the peer that could go through a third vat. While it does, the owner
 // probes the peer, and calls SetSilent if no answer comes.
 func (s *Session) AwaitsPeer() bool {
 	return s.openAccepts > 0 && s.questions.hasInflated((*question).awaitsHost) ||
-		s.announced > 0 && s.answers.hasInflated((*answer).isUntaken)
+		s.thirdParty.announced > 0 && s.answers.hasInflated((*answer).isUntaken)
 }
 
 // SetSilent sends handoffs through their vines, and repeats the results of forwarded calls through their forwarders. Callers use
@@ -94,7 +94,7 @@ func (s *Session) SetSilent(why error) {
 	s.takePart()
 	silent := rpc.Disconnect("%v", why)
 	silent.Cause = errSilent
-	s.silent = silent
+	s.silence.why = silent
 	s.divertPending()
 	s.questions.each(func(_ uint32, q *question) {
 		if q.mayFallBack() {
@@ -121,7 +121,7 @@ func (s *Session) divertPending() {
 	}
 	s.pending = others
 	for _, p := range handoffs {
-		p.start(s.silent)
+		p.start(s.silence.why)
 	}
 }
 

@@ -34,7 +34,7 @@ func (s *Session) hasRoomForMarker() bool {
 	if !s.has(Vatwork) {
 		return excess < 0
 	}
-	return excess < 0 && s.awaited < cfg.PeerLimits.Calls || excess < reservedCalls && s.probes < markerWindow
+	return excess < 0 && s.awaited < cfg.PeerLimits.Calls || excess < reservedCalls && s.load.probes < markerWindow
 }
 
 // delayMarker queues call and returns true if it is a marker without room. One that is pipelined on an open Accept can't wait,
@@ -49,7 +49,7 @@ func (r *remote) delayMarker(call *Call) bool {
 		t.crowded = append(t.crowded, s)
 	}
 	r.Hold()
-	s.waitingMarkers = append(s.waitingMarkers, waitingMarker{call, r})
+	s.load.waitingMarkers = append(s.load.waitingMarkers, waitingMarker{call, r})
 	return true
 }
 
@@ -57,14 +57,14 @@ func (r *remote) delayMarker(call *Call) bool {
 func (v *Core) sendWaitingMarkers() {
 	for i := 0; i < len(v.turn.crowded); i++ {
 		s := v.turn.crowded[i]
-		for len(s.waitingMarkers) > 0 && (s.hasEnded() || s.hasRoomForMarker()) {
+		for len(s.load.waitingMarkers) > 0 && (s.hasEnded() || s.hasRoomForMarker()) {
 			s.takePart()
-			m := s.waitingMarkers[0]
+			m := s.load.waitingMarkers[0]
 			m.call.Results.changing()
-			s.waitingMarkers[0], s.waitingMarkers = waitingMarker{}, s.waitingMarkers[1:]
+			s.load.waitingMarkers[0], s.load.waitingMarkers = waitingMarker{}, s.load.waitingMarkers[1:]
 			m.to.Put(m.call)
 			m.to.Release()
 		}
 	}
-	v.turn.crowded = slices.DeleteFunc(v.turn.crowded, func(s *Session) bool { return len(s.waitingMarkers) == 0 })
+	v.turn.crowded = slices.DeleteFunc(v.turn.crowded, func(s *Session) bool { return len(s.load.waitingMarkers) == 0 })
 }

@@ -22,7 +22,7 @@ func (s *Session) overShare(what string) *rpc.Exception {
 
 // uncountedBytes returns what the peer's share lacks for its table entries and n more. It is negative if the tables have shrunk.
 func (s *Session) uncountedBytes(n int) int {
-	return (s.answers.len()+s.exports.len()+s.imports.len()+s.pipelined+n)/entryStep*entryStep*entryBytes - s.tableBytes
+	return (s.answers.len()+s.exports.len()+s.imports.len()+s.load.pipelined+n)/entryStep*entryStep*entryBytes - s.load.tableBytes
 }
 
 // hasRoomForCaps reports whether the peer's share can take the entries for n capabilities.
@@ -31,23 +31,23 @@ func (s *Session) hasRoomForCaps(n int) bool {
 		return true
 	}
 	more := s.uncountedBytes(n)
-	return more <= 0 && s.overdraft == 0 || s.share.Fits(max(more, 0))
+	return more <= 0 && s.load.overdraft == 0 || s.load.share.Fits(max(more, 0))
 }
 
 // countEntries counts the table entries in the peer's share. It returns a fault if an outsider has too many that don't fit.
 func (s *Session) countEntries() error {
 	more := s.uncountedBytes(0)
-	if more == 0 && s.overdraft == 0 {
+	if more == 0 && s.load.overdraft == 0 {
 		return nil
 	}
-	if s.share.Fits(more) {
-		s.overdraft = 0
+	if s.load.share.Fits(more) {
+		s.load.overdraft = 0
 	} else {
-		s.overdraft = max(s.overdraft+more, 0)
+		s.load.overdraft = max(s.load.overdraft+more, 0)
 	}
-	s.share.Add(more)
-	s.tableBytes += more
-	if more > 0 && s.overdraft > maxOverdraft && !s.isNode() {
+	s.load.share.Add(more)
+	s.load.tableBytes += more
+	if more > 0 && s.load.overdraft > maxOverdraft && !s.IsNode() {
 		return s.faultLimit("PeerBytes", s.vat.cfg.Limits.PeerBytes)
 	}
 	return nil
@@ -60,17 +60,17 @@ const maxOverdrawn = 128 << 10 // bytes of a peer's markers and revocations that
 func (s *Session) takeShare(call *Call, c *charge) bool {
 	size := int(c.bytes)
 	switch {
-	case s.share.Take(size):
+	case s.load.share.Take(size):
 		return true
 	case !call.Method.Is(builtin.Probe | builtin.Urgent):
 		return false
-	case s.isNode() && call.Size <= tinyPayload:
-	case c.account != 0, s.overdrawn.used.bytes+size > maxOverdrawn:
+	case s.IsNode() && call.Size <= tinyPayload:
+	case c.account != 0, s.load.overdrawn.used.bytes+size > maxOverdrawn:
 		return false
 	default:
-		c.payer = &s.overdrawn
+		c.payer = &s.load.overdrawn
 		c.session, c.used.bytes = s, c.used.bytes+size
 	}
-	s.share.Add(size)
+	s.load.share.Add(size)
 	return true
 }

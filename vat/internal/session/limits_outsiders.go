@@ -42,11 +42,11 @@ func (c *Call) Account() rpc.Account {
 
 // payerFor returns the payer with an account, which is not 0.
 func (s *Session) payerFor(a rpc.Account) *payer {
-	if p := s.byAccount[a]; p != nil {
+	if p := s.load.byAccount[a]; p != nil {
 		return p
 	}
-	if s.byAccount == nil {
-		s.byAccount = map[rpc.Account]*payer{}
+	if s.load.byAccount == nil {
+		s.load.byAccount = map[rpc.Account]*payer{}
 	}
 	return &payer{session: s, account: a}
 }
@@ -56,7 +56,7 @@ func (s *Session) payerFor(a rpc.Account) *payer {
 // Outsiders still use the member's table of answers and its share of Limits.PeerBytes, and the session ends if either overflows.
 // So they have a common pool, which leaves room for the member's own calls.
 func (s *Session) checkAccount(call *Call, c *charge) error {
-	limits, own, all := &s.vat.cfg.Limits, c.used, s.allAccounts
+	limits, own, all := &s.vat.cfg.Limits, c.used, s.load.allAccounts
 	calls := allowance(limits.Calls, (limits.Answers/4*3-limits.Calls)/2, all.calls-own.calls)
 	// The member has the same limit, but lacks the schema, so its refusal would leave a hole in the stream. This vat refuses earlier.
 	if call.IsUncredited() {
@@ -100,12 +100,12 @@ func outsiderWith(allowance, limit int) string {
 func (c *charge) addToAccount(sign int) {
 	s := c.session
 	add := func(to amount) amount { return amount{to.calls + sign, to.bytes + sign*int(c.bytes)} }
-	all := s.allAccounts
+	all := s.load.allAccounts
 	if !c.isStream {
 		all = add(all)
 	}
-	s.byAccount[c.account], c.used, s.allAccounts = c.payer, add(c.used), all
+	s.load.byAccount[c.account], c.used, s.load.allAccounts = c.payer, add(c.used), all
 	if c.used.calls == 0 {
-		delete(s.byAccount, c.account)
+		delete(s.load.byAccount, c.account)
 	}
 }

@@ -28,7 +28,7 @@ func TestRevocationsInFullMemory(t *testing.T) {
 	for range 2 * entryStep {
 		admits(methods[0])
 	}
-	b.v.Session("busy").share.Add(b.v.cfg.Limits.PeerBytes)
+	b.v.Session("busy").load.share.Add(b.v.cfg.Limits.PeerBytes)
 	if admits(methods[0]) != nil {
 		t.Fatal("an ordinary call has found room")
 	}
@@ -47,8 +47,8 @@ func TestRevocationsInFullMemory(t *testing.T) {
 
 func TestResultsOfRevocationAlwaysFit(t *testing.T) {
 	for limit, fill := range map[string]func(*testbed){
-		"ResultBytes": func(b *testbed) { b.s.resultBytes = b.v.cfg.Limits.ResultBytes },
-		"PeerBytes":   func(b *testbed) { b.v.Session("busy").share.Add(b.v.cfg.Limits.PeerBytes) },
+		"ResultBytes": func(b *testbed) { b.s.load.resultBytes = b.v.cfg.Limits.ResultBytes },
+		"PeerBytes":   func(b *testbed) { b.v.Session("busy").load.share.Add(b.v.cfg.Limits.PeerBytes) },
 	} {
 		for _, m := range []rpc.Method{methods[0], revokeLink} {
 			b := newTestbed()

@@ -8,7 +8,7 @@ func TestShortQueueInNearlyFullShare(t *testing.T) {
 	const mib = 1 << 20
 	s := New(Config{ID: "host", Limits: Limits{PeerBytes: 384 * mib}}).Session("gateway")
 	s.SetRelation(Member)
-	s.share.Add((192 - 8) * mib)
+	s.load.share.Add((192 - 8) * mib)
 	s.SetWriteQueue(256*mib, func() (frames, bytes int) { return 4, 4 * mib })
 	if err := s.enqueue(mib, 0); err != nil {
 		t.Errorf("a result that fits = %v", err)

@@ -49,7 +49,7 @@ func (m *Membrane) cross(call *Call, dest graph.Destination, isCallback bool) {
 	}
 	var share *budget.Share // The call itself counts for its first crossing.
 	if err == nil && call.Relays > 0 && call.From != nil {
-		if share = call.From.share; !share.Take(crossingBytes) {
+		if share = call.From.load.share; !share.Take(crossingBytes) {
 			err = call.From.overShare("calls on narrowed references")
 		}
 	}
@@ -88,7 +88,7 @@ func (m *Membrane) begin(outer *Response, isCallback bool) *crossing {
 	c.waiters[0] = c.returned
 	c.inner = Response{vat: m.vat, holds: 1, Owner: c, waiters: c.waiters[:], charge: outer.charge}
 	if outer.charge != nil { // The call counts for as long as it runs, which may be longer than outer lives.
-		delete(outer.charge.session.forgotten, outer)
+		delete(outer.charge.session.forgotten.calls, outer)
 	}
 	if m.calls != nil {
 		m.calls.later = c

@@ -95,7 +95,7 @@ func (m *Membrane) hasDerived(dest graph.Destination, isCallback bool) bool {
 
 // derive returns a promise of the gate for dest. It borrows dest. The caller must release the result.
 func (m *Membrane) derive(dest graph.Destination, isCallback bool, from, returner *Session) graph.Destination {
-	if from != nil && !from.share.Take(gateBytes) {
+	if from != nil && !from.load.share.Take(gateBytes) {
 		return &graph.Broken{Err: from.overShare("narrowed references")}
 	}
 	d := &derivation{membrane: m, target: dest.Hold(), from: from, returner: returner, isCallback: isCallback, began: m.now()}
@@ -274,7 +274,7 @@ func (d *derivation) drain() (done func()) {
 func (d *derivation) end() (release func()) {
 	d.unwatch()
 	if d.from != nil {
-		d.from.share.Add(-gateBytes)
+		d.from.load.share.Add(-gateBytes)
 	}
 	target, interim := d.target, d.interim
 	d.target, d.interim, d.from, d.returner = nil, nil, nil, nil

@@ -128,7 +128,7 @@ func (v *Core) track(r *Response, method rpc.Method, done func(doubt *rpc.Except
 		done(r.failure)
 	case r.Delegated() != nil:
 		v.track(r.Delegated(), method, done)
-	case q != nil && !q.isWatch && q.state <= questionReturned && q.s.has(Vatwork) && v.isMember(q.s):
+	case q != nil && !q.isWatch && q.state <= questionReturned && q.s.has(Vatwork) && q.s.IsInCluster():
 		q.s.sendTrack(q, method, done)
 	case r.state == responseOpen:
 		r.WhenEnded(func(*rpc.Exception) { v.track(r, method, done) })
@@ -142,10 +142,6 @@ func (s *Session) lossOf(err error) *rpc.Exception {
 	loss := disconnected(err).Lost(s.peer)
 	return loss.Orphaned(s.IsOpen() && !s.isAborted && !errors.Is(loss, rpc.ErrClosed) && s.reportsOrphans())
 }
-
-// reportsOrphans reports whether exceptions may say that a call is orphaned at the peer, or behind it. An outsider may be the holder of a
-// narrowed reference, who must not be able to delay its revocation. The directory may have dropped a member before its session ends.
-func (s *Session) reportsOrphans() bool { return s.relation == Member || s.vat.isMember(s) }
 
 // cancelCheck returns the method of the health check that follows a Finish. Unlike other calls, it doesn't wait for a promise.
 func (v *Core) cancelCheck() rpc.Method {

@@ -78,7 +78,7 @@ func (q *ThinQuestion) Send(owner Thin, dest graph.Destination, x *rpc.Short, ca
 	s.questions.putThin(q.id, owner)
 	s.callsSent++
 	s.awaited++
-	s.messageQuestions++
+	s.load.messageQuestions++
 	x.ID, x.Export = q.id, to.target.ID
 	s.sendShort(x, s.withoutImplicitIfGuest(caller))
 	return true
@@ -120,7 +120,7 @@ func (s *Session) returnThin(id uint32) bool {
 	w.Succeeded, t.thin[id] = append(w.Succeeded, owner), nil // all at once, in case the turn fails
 	t.removeThin(id)
 	s.awaited--
-	s.messageQuestions--
+	s.load.messageQuestions--
 	return true
 }
 
@@ -167,7 +167,7 @@ func (s *Session) receiveThin(x *rpc.Short, bundle *rpc.Message) bool {
 	}
 	host, isThinHost := o.Host.(ThinHost)
 	bytes := cost(x.FrameSize()+bundle.Caller.Size(), int(x.Caps.Len))
-	if !isThinHost || !host.TakesThin(method) || !s.isWithinLimits(x, bytes) || !s.share.Take(bytes) {
+	if !isThinHost || !host.TakesThin(method) || !s.isWithinLimits(x, bytes) || !s.load.share.Take(bytes) {
 		return false
 	}
 	a := ThinAnswer{From: s, object: o, id: x.ID, bytes: uint32(bytes), Route: route, mayForward: bundle.AllowThirdPartyTailCall}
@@ -194,12 +194,12 @@ func (s *Session) isWithinLimits(x *rpc.Short, bytes int) bool {
 		}
 	}
 	return int64(x.ID) <= int64(len(s.answers.low)) && s.answers.get(x.ID) == nil &&
-		s.otherAnswers()+s.announced < limits.Answers && s.messageBytes+bytes <= limits.CallBytes &&
+		s.otherAnswers()+s.thirdParty.announced < limits.Answers && s.load.messageBytes+bytes <= limits.CallBytes &&
 		caps <= limits.Capabilities && s.imports.len()+caps <= limits.Imports
 }
 
 func (a *ThinAnswer) charge() charge {
-	return charge{payer: &a.From.self, bytes: a.bytes, isMessage: true}
+	return charge{payer: &a.From.load.self, bytes: a.bytes, isMessage: true}
 }
 
 // Succeed returns an answer that has stayed thin, in a turn.

@@ -127,7 +127,7 @@ func TestThinEntriesEndWithSession(t *testing.T) {
 		if wrong := b.check(b.v.Sessions()); wrong != "" {
 			t.Errorf("%s: %s", tt.name, wrong)
 		}
-		if s := b.s; s.calls|s.messages|s.messageBytes|s.messageQuestions|s.awaited != 0 || s.Counts() != (Counts{}) {
+		if s := b.s; s.load.calls|s.load.messages|s.load.messageBytes|s.load.messageQuestions|s.awaited != 0 || s.Counts() != (Counts{}) {
 			t.Errorf("%s: the session has ended with %+v and %+v", tt.name, s.load, s.Counts())
 		}
 	}

@@ -73,7 +73,7 @@ func (a *attempted) try() bool {
 	x.waiter[0], x.call.Results = a.returned, &x.Response
 	x.Response = Response{vat: outer.vat, holds: 1, Owner: a, waiters: x.waiter[:], charge: outer.charge}
 	if outer.charge != nil { // as in Membrane.begin
-		delete(outer.charge.session.forgotten, outer)
+		delete(outer.charge.session.forgotten.calls, outer)
 	}
 	a.spare.Content, a.spare.Caps, a.spare.Owner = nil, nil, nil
 	if x.call.Content != nil {

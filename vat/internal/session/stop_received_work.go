@@ -20,7 +20,7 @@ func (v *Core) ReceivedWork() ReceivedWork {
 	c := workCounter{counts: ReceivedWork{}, callbacks: map[*Session][]graph.Destination{}, isSeen: map[*Response]bool{}}
 	total := 0
 	for _, s := range v.sessions {
-		open := s.calls - s.watches
+		open := s.load.calls - s.load.watches
 		if open == 0 {
 			continue
 		}
@@ -39,7 +39,7 @@ func (v *Core) ReceivedWork() ReceivedWork {
 		if len(c.isSeen) == total {
 			break
 		}
-		if caller.announced > 0 {
+		if caller.thirdParty.announced > 0 {
 			caller.answers.each(func(_ uint32, a *answer) {
 				if r := a.chargedResponse(); c.isNew(r) {
 					c.countAnswer(a, r)
@@ -53,7 +53,7 @@ func (v *Core) ReceivedWork() ReceivedWork {
 		})
 	}
 	for _, caller := range v.sessions {
-		if caller.announced > 0 {
+		if caller.thirdParty.announced > 0 {
 			caller.answers.each(func(_ uint32, a *answer) { c.countOrphan(a) })
 		}
 	}

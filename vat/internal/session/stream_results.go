@@ -46,7 +46,7 @@ func (w *withheld) Put(msg graph.Message) {
 	w.call.Results, w.call.memory, w.call.IsSole = &w.inner, nil, false
 	w.inner = Response{vat: outer.vat, holds: 1, hasRun: outer.hasRun, waiters: []func(){w.update}, charge: outer.charge}
 	if outer.charge != nil { // as in Membrane.begin
-		delete(outer.charge.session.forgotten, outer)
+		delete(outer.charge.session.forgotten.calls, outer)
 	}
 	outer.call, outer.source, outer.charge, outer.holdsParts = nil, &w.inner, nil, true
 	call.Content, call.Caps, call.Owner = nil, nil, nil

@@ -161,7 +161,7 @@ func (s *Session) proxiesTwoParty(c *rpc.CallContext) bool {
 	}
 	// If the first proxy is an outsider, all of its peers have its account, and one's failure would break the others' streams.
 	first, isMember := c.Originator.ID, s.vat.cfg.IsMember
-	return (s.relation == Member || s.relation == Gateway) && (first == "" || isMember != nil && isMember(first))
+	return s.IsNode() && (first == "" || isMember != nil && isMember(first))
 }
 
 // last returns the target that the peer was told to use in place of t, or t.

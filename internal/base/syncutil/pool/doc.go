@@ -5,8 +5,6 @@
 // than 4 MiB. Memory that stays unused for two garbage collections is freed, so a program that is idle for four minutes
 // has none left.
 //
-// [Runners], [GoWarm] and [Queue] keep goroutines for functions that may block, such as the methods of objects. [CurrentGoroutine]
-// and [Local] tell goroutines apart. The ring in `bench actors` needs both the kept goroutines and the assembly version of
-// CurrentGoroutine. On two cores, no benchmark gains from a crew for each processor: that keeps larger machines from taking
-// one global lock for each call.
+// [Runners], [GoWarm] and [Queue] keep goroutines for functions that may block, such as the methods of objects.
+// On two cores, no benchmark gains from a crew for each processor: that keeps larger machines from taking one global lock for each call.
 package pool

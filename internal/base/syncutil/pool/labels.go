@@ -3,6 +3,8 @@ package pool
 import (
 	"context"
 	"runtime/pprof"
+
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 )
 
 // ClearLabels removes the profiler labels that the calling goroutine has inherited. A goroutine that serves many requests
@@ -13,5 +15,5 @@ func ClearLabels() { pprof.SetGoroutineLabels(context.Background()) }
 // the goroutine locked to its thread, whose state it may have changed. The goroutine must end then, which ends the thread, too.
 func Recycle() (isUsable bool) {
 	ClearLabels()
-	return !isLockedToThread()
+	return !goroutine.IsLockedToThread()
 }

@@ -1,30 +1,30 @@
-package pool
+package goroutine
 
 import (
 	"sync"
 	"sync/atomic"
 )
 
-// A Goroutine identifies a goroutine for as long as it runs. A later one may get the same value. It is never 0.
+// A Handle identifies a goroutine for as long as it runs. A later one may get the same value. It is never 0.
 //
 // A method shares its context with the goroutines that it starts, and some functions, such as Close, have no context. So
 // only this tells whether it is the method itself that waits.
-type Goroutine uintptr
+type Handle uintptr
 
 // A Local is a variable that has a value for each goroutine. The zero value is ready for use.
 type Local[T any] struct {
-	slots  sync.Map                     // from Goroutine to *slot[T]
+	slots  sync.Map                     // from Handle to *slot[T]
 	recent [509]atomic.Pointer[slot[T]] // caches slots, because each run of a mailbox needs one
 }
 
 type slot[T any] struct {
-	goroutine Goroutine
+	goroutine Handle
 	value     atomic.Pointer[T]
 }
 
 // find returns the slot of g, or nil.
-func (l *Local[T]) find(g Goroutine) *slot[T] {
-	cached := &l.recent[g%Goroutine(len(l.recent))]
+func (l *Local[T]) find(g Handle) *slot[T] {
+	cached := &l.recent[g%Handle(len(l.recent))]
 	if s := cached.Load(); s != nil && s.goroutine == g {
 		return s
 	}
@@ -37,7 +37,7 @@ func (l *Local[T]) find(g Goroutine) *slot[T] {
 }
 
 // Of returns the value of g, or nil.
-func (l *Local[T]) Of(g Goroutine) *T {
+func (l *Local[T]) Of(g Handle) *T {
 	if s := l.find(g); s != nil {
 		return s.value.Load()
 	}
@@ -45,7 +45,7 @@ func (l *Local[T]) Of(g Goroutine) *T {
 }
 
 // All yields the goroutines that have a value.
-func (l *Local[T]) All(yield func(Goroutine, *T) bool) {
+func (l *Local[T]) All(yield func(Handle, *T) bool) {
 	for _, found := range l.slots.Range {
 		s := found.(*slot[T])
 		if value := s.value.Load(); value != nil && !yield(s.goroutine, value) {
@@ -55,7 +55,7 @@ func (l *Local[T]) All(yield func(Goroutine, *T) bool) {
 }
 
 // Own is Of for g, the calling goroutine. It is as fast without a value as with one.
-func (l *Local[T]) Own(g Goroutine) *T {
+func (l *Local[T]) Own(g Handle) *T {
 	if s := l.find(g); s != nil {
 		return s.value.Load()
 	}
@@ -67,7 +67,7 @@ func (l *Local[T]) Own(g Goroutine) *T {
 
 // With lets f set the value of the calling goroutine, and restores it afterwards.
 func (l *Local[T]) With(f func(value *atomic.Pointer[T])) {
-	g := CurrentGoroutine()
+	g := Current()
 	s := l.find(g)
 	if s == nil {
 		s = &slot[T]{goroutine: g}

@@ -1,4 +1,4 @@
-package pool
+package goroutine
 
 import (
 	"context"
@@ -35,7 +35,7 @@ func TestLineage(t *testing.T) {
 }
 
 func checkLineage(t *testing.T, start func(f func())) {
-	parent, done := GoroutineID(), make(chan struct{})
+	parent, done := CurrentID(), make(chan struct{})
 	start(func() {
 		defer close(done)
 		trace := debug.Stack()
@@ -48,8 +48,8 @@ func checkLineage(t *testing.T, start func(f func())) {
 		if strconv.FormatUint(own, 10) != string(ids[1]) || strconv.FormatUint(creator, 10) != string(ids[2]) {
 			t.Errorf("Lineage() = %d, %d for:\n%s", own, creator, trace)
 		}
-		if own != GoroutineID() || own == parent || creator != parent {
-			t.Errorf("Lineage() = %d, %d in goroutine %d, which %d has started", own, creator, GoroutineID(), parent)
+		if own != CurrentID() || own == parent || creator != parent {
+			t.Errorf("Lineage() = %d, %d in goroutine %d, which %d has started", own, creator, CurrentID(), parent)
 		}
 	})
 	<-done

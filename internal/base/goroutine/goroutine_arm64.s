@@ -2,7 +2,7 @@
 
 #include "textflag.h"
 
-TEXT ·CurrentGoroutine(SB), NOSPLIT, $0-8
+TEXT ·Current(SB), NOSPLIT, $0-8
 	MOVD g, ret+0(FP)
 	RET
 

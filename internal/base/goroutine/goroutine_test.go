@@ -1,4 +1,4 @@
-package pool
+package goroutine
 
 import (
 	"runtime"
@@ -15,14 +15,14 @@ func atDepth(n int, f func()) {
 }
 
 func TestGoroutineKeepsItsIdentity(t *testing.T) {
-	own, other := CurrentGoroutine(), make(chan Goroutine)
-	go func() { other <- CurrentGoroutine() }()
+	own, other := Current(), make(chan Handle)
+	go func() { other <- Current() }()
 	if g := <-other; g == own || g == 0 || own == 0 {
 		t.Errorf("two goroutines are %d and %d", own, g)
 	}
 	atDepth(10_000, func() { // The stack moves.
 		runtime.GC()
-		if g := CurrentGoroutine(); g != own {
+		if g := Current(); g != own {
 			t.Errorf("goroutine %d has become %d", own, g)
 		}
 	})
@@ -36,16 +36,16 @@ func TestLocalBelongsToOneGoroutine(t *testing.T) {
 		l.With(func(value *atomic.Pointer[string]) {
 			value.Store(inner)
 			other := make(chan *string)
-			go func() { other <- l.Of(CurrentGoroutine()) }()
-			if theirs := <-other; theirs != nil || l.Of(CurrentGoroutine()) != inner {
-				t.Errorf("another goroutine has %v, and this one %v", theirs, l.Of(CurrentGoroutine()))
+			go func() { other <- l.Of(Current()) }()
+			if theirs := <-other; theirs != nil || l.Of(Current()) != inner {
+				t.Errorf("another goroutine has %v, and this one %v", theirs, l.Of(Current()))
 			}
 		})
-		if l.Of(CurrentGoroutine()) != outer {
+		if l.Of(Current()) != outer {
 			t.Error("the outer value is lost")
 		}
 	})
-	if l.Of(CurrentGoroutine()) != nil {
+	if l.Of(Current()) != nil {
 		t.Error("the value outlasts With")
 	}
 }
@@ -55,8 +55,8 @@ func TestIdentityIsNotReused(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			if slot, serial := CurrentGoroutine().Identity(); slot == 0 || serial != GoroutineID() {
-				t.Errorf("goroutine %d has the slot %d and the serial number %d", GoroutineID(), slot, serial)
+			if slot, serial := Current().Identity(); slot == 0 || serial != CurrentID() {
+				t.Errorf("goroutine %d has the slot %d and the serial number %d", CurrentID(), slot, serial)
 			}
 		}()
 		<-done

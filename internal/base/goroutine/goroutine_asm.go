@@ -1,6 +1,6 @@
 //go:build (amd64 || arm64) && !purego
 
-package pool
+package goroutine
 
 import (
 	"math/bits"
@@ -10,17 +10,17 @@ import (
 
 const areGoroutinesReused = true
 
-// CurrentGoroutine returns the calling goroutine. It is the address of the runtime's descriptor, which never moves.
-func CurrentGoroutine() Goroutine
+// Current returns the calling goroutine. It is the address of the runtime's descriptor, which never moves.
+func Current() Handle
 
-// Identity is for g, the calling goroutine. Later goroutines reuse its slot, but not its serial number, which is its GoroutineID. That
+// Identity is for g, the calling goroutine. Later goroutines reuse its slot, but not its serial number, which is its CurrentID. That
 // is 0 if the descriptor doesn't have it.
-func (g Goroutine) Identity() (slot uintptr, serial uint64) {
+func (g Handle) Identity() (slot uintptr, serial uint64) {
 	return uintptr(g), g.ID()
 }
 
 // ID returns the number that stack traces give g, or 0 if that is unknown. g may be another goroutine than the caller.
-func (g Goroutine) ID() uint64 {
+func (g Handle) ID() uint64 {
 	if idOffset == 0 {
 		return 0
 	}
@@ -39,9 +39,9 @@ func findIDOffset() uintptr {
 	found := make(chan uint32, 2) // a bit for each word that has the ID
 	for range cap(found) {
 		go func() {
-			id, matches := GoroutineID(), uint32(0)
+			id, matches := CurrentID(), uint32(0)
 			for i := range uintptr(words) {
-				if wordAt(uintptr(CurrentGoroutine())+8*i) == id {
+				if wordAt(uintptr(Current())+8*i) == id {
 					matches |= 1 << i
 				}
 			}
@@ -55,9 +55,9 @@ func findIDOffset() uintptr {
 	return 0
 }
 
-// isLockedToThread reports whether the calling goroutine has called runtime.LockOSThread more often than UnlockOSThread.
-func isLockedToThread() bool {
-	return lockOffset != 0 && wordAt(uintptr(CurrentGoroutine())+lockOffset) != 0
+// IsLockedToThread reports whether the calling goroutine has called runtime.LockOSThread more often than UnlockOSThread.
+func IsLockedToThread() bool {
+	return lockOffset != 0 && wordAt(uintptr(Current())+lockOffset) != 0
 }
 
 var lockOffset = findLockOffset()
@@ -70,7 +70,7 @@ func findLockOffset() uintptr {
 	go func() {
 		read := func() (all [words]uint64) {
 			for i := range all {
-				all[i] = wordAt(uintptr(CurrentGoroutine()) + 8*uintptr(i))
+				all[i] = wordAt(uintptr(Current()) + 8*uintptr(i))
 			}
 			return all
 		}

@@ -1,4 +1,4 @@
-package pool
+package goroutine
 
 import (
 	"bytes"
@@ -7,14 +7,14 @@ import (
 	"strconv"
 )
 
-// GoroutineID returns the number that stack traces show for the calling goroutine. Unlike a Goroutine, it is never reused,
+// CurrentID returns the number that stack traces show for the calling goroutine. Unlike a Handle, it is never reused,
 // but it takes some microseconds to get.
-func GoroutineID() uint64 {
+func CurrentID() uint64 {
 	var header [32]byte
 	return numberAfter(header[:runtime.Stack(header[:], false)], "goroutine ")
 }
 
-// Lineage returns the GoroutineID of the calling goroutine, and that of the one that started it, or 0.
+// Lineage returns the CurrentID of the calling goroutine, and that of the one that started it, or 0.
 func Lineage() (own, creator uint64) {
 	stack := debug.Stack()
 	_, origin, _ := bytes.Cut(stack, []byte("\ncreated by "))
