@@ -47,8 +47,8 @@ func TestResend(t *testing.T) {
 			if errors.Is(err, unix.ENOPROTOOPT) {
 				t.Skip("skipped: Linux before 6.15 has no such option")
 			}
-			if got := time.Duration(pause) * time.Millisecond; (got == 6*time.Second) == (c == unprobed) || err != nil {
-				t.Errorf("%s: %v, %v, want a tenth of the minute of silence only with probes", name, got, err)
+			if got := time.Duration(pause) * time.Millisecond; (got == maxResend) == (c == unprobed) || err != nil {
+				t.Errorf("%s: %v, %v, want %v only with probes", name, got, err, maxResend)
 			}
 		})
 		if err != nil {
@@ -100,5 +100,26 @@ func TestKeepAlive(t *testing.T) {
 			defer c.Close()
 			check(t, "accepted", here, test.want)
 		})
+	}
+}
+
+// TestResendPause adds up Linux's 15 attempts while the machine's own link is down, for each moment at which the check can come.
+func TestResendPause(t *testing.T) {
+	for _, giveUp := range []time.Duration{20 * time.Second, time.Minute, 5 * time.Minute} {
+		for check := time.Duration(0); check < ownLinkCheck; check += 100 * time.Millisecond {
+			now, limit, nextCheck := time.Duration(0), maxResend, check
+			for attempts := range uint8(16) {
+				now += min(200*time.Millisecond<<attempts, limit)
+				for ; nextCheck < now; nextCheck += ownLinkCheck {
+					limit = resendPause(attempts, giveUp)
+				}
+				if now <= 10*time.Second && limit != maxResend {
+					t.Errorf("after %v, the pause is %v, want %v", now, limit, maxResend)
+				}
+			}
+			if now < giveUp {
+				t.Errorf("with the first check after %v, Linux gives up after %v, want %v", check, now, giveUp)
+			}
+		}
 	}
 }
