@@ -20,6 +20,7 @@ type Proxied struct {
 	//	disabled       this vat or the caller has turned forwarding off: see Config.ProxyCalls
 	//	results        this vat has to see the results: of a narrowed reference or a stream, for example
 	//	no_route       the host and the caller have no connection
+	//	host_refuses   the host admits no introduced peers
 	//
 	// For a caller, it is one of:
 	//
@@ -45,6 +46,7 @@ var proxyReasons = []struct {
 	{session.ProxiedDisabled, "proxy", "disabled"},
 	{session.ProxiedResults, "proxy", "results"},
 	{session.ProxiedNoRoute, "proxy", "no_route"},
+	{session.ProxiedHostRefuses, "proxy", "host_refuses"},
 	{session.ProxiedUnreachable, "caller", "unreachable"},
 	{session.ProxiedRefused, "caller", "refused"},
 }

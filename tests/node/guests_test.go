@@ -185,11 +185,14 @@ func TestIntroducedGuest(t *testing.T) {
 func TestIntroducedAreProxied(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*vatwork.Config)
-		before int // players
-		why    string
+		before int    // players
+		why    string // as the player learns it, if it has to dial the host
+		shown  string
 	}{
-		"RefuseIntroduced": {func(c *vatwork.Config) { c.RefuseIntroduced = true }, 0, "neither a member"},
-		"no place":         {func(c *vatwork.Config) { c.Limits.Sessions = 8 }, 2, "2 programs are connected by introduction"},
+		"RefuseIntroduced": {func(c *vatwork.Config) { c.RefuseIntroduced = true }, 0, "", "admits no introduced peers"},
+		"no place": {
+			func(c *vatwork.Config) { c.Limits.Sessions = 8 }, 2, "2 programs are connected by introduction", "could not connect to the host",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			lobby, _ := startLobby(t, tt.change)
@@ -202,11 +205,11 @@ func TestIntroducedAreProxied(t *testing.T) {
 				t.Errorf("the player's calls go to %s, want the lobby", host)
 			}
 			for _, x := range p.Proxied() {
-				if (x.Calls > 0) != (x.Reason == "refused") || x.Calls > 0 && !strings.Contains(x.Err.Error(), tt.why) {
+				if (x.Calls > 0) != (x.Reason == "refused" && tt.why != "") || x.Calls > 0 && !strings.Contains(x.Err.Error(), tt.why) {
 					t.Errorf("the player has counted %+v", x)
 				}
 			}
-			followPage(t, lobby, "/handoffs", "Proxied calls", "could not connect to the host", "→ lobby → game")
+			followPage(t, lobby, "/handoffs", "Proxied calls", tt.shown, "→ lobby → game")
 		})
 	}
 }

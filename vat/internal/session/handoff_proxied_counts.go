@@ -19,6 +19,7 @@ const (
 	ProxiedDisabled                           // Config.ProxyCalls is set here, or the caller doesn't allow forwarding
 	ProxiedResults                            // this vat has to see the results
 	ProxiedNoRoute                            // the host and the caller have no session
+	ProxiedHostRefuses                        // the host has said that it admits no introduced vats
 
 	// The caller counts these:
 	ProxiedUnreachable // the host has no address, or doesn't answer
