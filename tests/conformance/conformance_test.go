@@ -105,6 +105,9 @@ func TestStopServesEachSender(t *testing.T) {
 				t.Fatal(err)
 			}
 			cell := pattern &^ senderKind.except(kind)
+			if cell.has(reminder|handler, message) { // They are refused a one-way message to a durable object.
+				cell = cell&^message | call
+			}
 			t.Run(strings.ReplaceAll(cell.String(), " ", ","), func(t *testing.T) { simulate(t, cell, false) })
 		}
 	}

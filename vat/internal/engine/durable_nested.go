@@ -60,7 +60,8 @@ func (c repeatedCall) markNested() (err error) {
 	if !isNested || err != nil {
 		return err
 	}
-	if label := c.to.Label(); c.mode == posted && label != nil && label.IsDurable() {
+	_, mayBeCallback := c.options.Rerunnable.(*nestedMethod)
+	if label := c.to.Label(); c.mode == posted && !mayBeCallback && label != nil && label.IsDurable() {
 		return errNestedMessage
 	}
 	c.ctx = keepTail(callctx.WithImplicit(withoutTail(c.ctx), nestedMark), c.ctx) // A tail call reads its context again.
