@@ -75,6 +75,9 @@ func sessionNode(s *session.Session) Node {
 	if s.IsOpen() {
 		n.State = "open"
 	}
+	if n.Peer == "" && peers.IsControl(s) {
+		n.Peer = "control socket"
+	}
 	if connection != "" {
 		n.Children = []Node{{Kind: "transport", Name: connection, ID: name + "/" + connection, State: fmt.Sprintf("%d bytes queued", queued)}}
 	}
