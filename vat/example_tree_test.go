@@ -63,6 +63,7 @@ func ExampleVat_Tree() {
 	// │   ├── answer/0.1  running greeting.capnp:Greeter.greet
 	// │   └── export/0.2  settled, 1 references
 	// └── object/1  serving, mailbox 1
+	//       held by alice
 	//       call/1 has run greeting.capnp:Greeter.greet for 0s
 	// vat  open
 	// └── session/bob  open

@@ -177,7 +177,7 @@ func TestMarksBeyondLimitNameTheCause(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		host := sim.Start("host", func(c *vatwork.Config) { c.Limits.MessageBytes = 1 << 20 })
 		check(vatwork.Publish(t.Context(), host, "office", older.NewOffice(echoOffice{})))
-		letter := newer.Letter{Stamps: slices.Repeat([]newer.Stamp{{Year: 1}}, 30_000)}
+		letter := newer.Letter{Stamps: slices.Repeat([]newer.Stamp{{Year: 1}}, 40_000)}
 		_, err := vatwork.Find[newer.Office](sim.Start("caller"), "office").Pass(t.Context(), letter)
 		wantError(t, err, "only mark fields of a newer schema")
 	})

@@ -70,7 +70,11 @@ func TestThreeParties(t *testing.T) {
 	if err := <-used; err != nil {
 		t.Fatal(err)
 	}
-	isDone := func(d *handoffs.Diagram) bool { return d.Handoffs[0].Outcome == handoffs.Done && len(d.Steps) == 23 }
+	// If the Accept has waited for a second, Alice has also checked the vine with a marker.
+	isMarker := func(x handoffs.Step) bool { return kindOf(x.Line) == builtin.Marker || kindOf(x.Question) == builtin.Marker }
+	isDone := func(d *handoffs.Diagram) bool {
+		return d.Handoffs[0].Outcome == handoffs.Done && len(slices.DeleteFunc(slices.Clone(d.Steps), isMarker)) == 23
+	}
 	told := p.waitForHandoff(t, "alice calls foo", isDone)
 	var words []string
 	for _, x := range told.Steps {
