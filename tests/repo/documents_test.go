@@ -87,8 +87,8 @@ func TestDocumentsQuoteTheSource(t *testing.T) {
 
 // TestReadmeIsShort keeps the README for new users. Everything else has a page in docs.
 func TestReadmeIsShort(t *testing.T) {
-	if n := strings.Count(read(t, repository(t), "README.md"), "\n"); n >= 150 {
-		t.Errorf("README.md has %d lines, want fewer than 150: move some to docs", n)
+	if n := strings.Count(read(t, repository(t), "README.md"), "\n"); n > 110 {
+		t.Errorf("README.md has %d lines, want at most 110: move some to docs", n)
 	}
 }
 
