@@ -23,7 +23,7 @@ type Limits struct {
 	Answers      int // the peer's calls that haven't both returned and finished; beyond: Abort. 65,536
 	Calls        int // the peer's running or queued calls, except one-way messages and stream items; beyond: overloaded. 16,384
 	Watches      int // watched objects in each direction, counted separately from calls; beyond: Watch and Monitor report overloaded. 131,072
-	CallBytes    int // bytes of the peer's running or queued calls, plus 256 per call, 1,024 per capability and 1,280 per stream item of a two-party peer, and as many of its own messages; beyond: overloaded. 64 MiB
+	CallBytes    int // bytes of the peer's running or queued calls, with 256 added per call and 1,024 per capability; beyond: overloaded. 64 MiB
 	ResultBytes  int // bytes of results that the peer has not finished, counted in the same way; beyond: overloaded. 256 MiB
 	Pipelined    int // calls queued on one answer, promise or Relay, except members' one-way messages, and members' and two-party peers' stream items; beyond: overloaded. 4,096
 	Exports      int // capabilities that the peer holds; beyond: overloaded, or a broken promise. 131,072

@@ -8,8 +8,13 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// A peer is a member, a client on the allowlist, or a guest. Only members get the private parts of errors. Guests also don't get implicit
-// metadata and unknown fields.
+// A peer is a member, a client on the allowlist, or a guest. This file decides which, and so what is removed from its messages:
+//
+//   - Only members, control sockets and trusted listeners get the private parts of errors, such as a panic's value. All others, who are
+//     called strangers, get the error's type and codes: see rpc.Exception.ForStranger.
+//   - Guests also don't get implicit metadata, which the runtime has added or a tail call has inherited, apart from a trace's IDs:
+//     see rpc.CallContext.ForGuest.
+//   - Nor do guests get the fields that a program has passed on without knowing them: see wire.Marks.
 //
 // A node looks that up in its directory. A client has neither list, and a peer's Hello proves nothing. So it trusts the vats that its
 // program has dialed, and those that a trusted peer has introduced as no guests. A call thus reveals the same on a direct connection
