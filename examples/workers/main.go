@@ -14,6 +14,9 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/vat"
@@ -54,10 +57,7 @@ func runUser(ctx context.Context) {
 
 	builds, jobs := vatwork.Find[Runner](node, "builds"), make([]Job, 2)
 	for i, target := range []string{"app", "docs"} {
-		check(vat.Retry(ctx, func() error { // until a worker with room has started
-			jobs[i] = builds.Reserve(ctx, target)
-			return jobs[i].Resolve(ctx)
-		}))
+		jobs[i] = reserve(ctx, builds, target)
 	}
 	fmt.Println("a third job:", builds.Reserve(ctx, "tests").Resolve(ctx))
 
@@ -75,6 +75,16 @@ func runUser(ctx context.Context) {
 	check(children["one"].Wait())
 	check(children["two"].Wait())
 	fmt.Println("the workers have exited")
+}
+
+// reserve asks for a job until a worker has room. At first, only one worker may have started.
+func reserve(ctx context.Context, builds Runner, target string) Job {
+	for ; ; time.Sleep(100 * time.Millisecond) {
+		job := builds.Reserve(ctx, target)
+		if err := job.Resolve(ctx); !exc.IsType(err, exc.Overloaded) {
+			return must(job, err)
+		}
+	}
 }
 
 func must[T any](x T, err error) T { check(err); return x }

@@ -34,7 +34,8 @@ func TestKill(t *testing.T) {
 		writeUntilKilled(t, folder)
 		return
 	}
-	t.Parallel() // It mostly waits for its hosts.
+	longtests.Extra(t) // After each crash, revocations wait for 15 seconds.
+	t.Parallel()
 	cfg := configure(t, "host")
 	all := map[string]*fate{}
 	if *kills == 0 {
