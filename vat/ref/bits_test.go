@@ -1,7 +1,9 @@
 package ref_test
 
 import (
+	"math"
 	"slices"
+	"strings"
 	"testing"
 
 	"capnproto.org/go/capnp/v3"
@@ -31,6 +33,15 @@ func TestLongBoolList(t *testing.T) {
 	}
 	if boolean.ElementBits(lists[0], n-1) != 1 || boolean.ElementBits(lists[1], n-1) != 0 || types.Equal(lists[0].ToPtr(), lists[1].ToPtr()) {
 		t.Error("package types confuses the last elements")
+	}
+}
+
+// A list of Void takes no memory, so it can easily have more elements than a message can count.
+func TestTooLongListIsRefused(t *testing.T) {
+	for _, n := range []int{1 << 29, math.MaxInt&^(1<<29-1) | 5} {
+		if _, err := ref.Marshal(&all.Lists{Voids: make([]struct{}, n)}); err == nil || !strings.Contains(err.Error(), "Cap'n Proto allows") {
+			t.Errorf("%d elements: %v, want an error that names the limit", n, err)
+		}
 	}
 }
 
