@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
+	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -35,6 +37,44 @@ func TestChainIsNeverNotRun(t *testing.T) {
 			if err := Shop(spawnDesk(v, echo)).Place(ctx, "tea").Confirm(ctx); !errors.Is(err, vat.NotRun) {
 				t.Errorf("a chain whose first call is refused: %v, want NotRun", err)
 			}
+		})
+	}
+}
+
+// TestReturnedRefusalIsNotPassedOn has a method run, and then return the reference from a call of its own that is refused.
+func TestReturnedRefusalIsNotPassedOn(t *testing.T) {
+	for name, place := range map[string]func(context.Context, Shop) Order{
+		"pending": func(ctx context.Context, s Shop) Order { return s.Place(ctx, "tea") },
+		"tail":    func(ctx context.Context, s Shop) Order { return s.Place(vat.Tail(ctx), "tea") },
+		"broken": func(ctx context.Context, s Shop) Order {
+			order := s.Place(ctx, "tea")
+			_ = order.Resolve(ctx)
+			return order
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+				ctx, alice, bob := t.Context(), sim.Start("alice"), sim.Start("bob")
+				full := shopFunc(func(context.Context, string) (Order, error) { return Order{}, vat.Refuse(errors.New("busy")) })
+				fixture.Check(t, vatwork.Publish(ctx, sim.Start("carol"), "supplier", NewShop(full)))
+				supplier := vatwork.Find[Shop](bob, "supplier")
+				front := shopFunc(func(ctx context.Context, _ string) (Order, error) { return place(ctx, supplier), nil })
+				fixture.Check(t, vatwork.Publish(ctx, bob, "shop", NewShop(front)))
+				for _, caller := range []*vatwork.Node{alice, bob} {
+					shop := vatwork.Find[Shop](caller, "shop")
+					for _, err := range []error{shop.Place(ctx, "tea").Confirm(ctx), shop.Place(ctx, "tea").Resolve(ctx)} {
+						if err == nil || errors.Is(err, vat.NotRun) {
+							t.Errorf("at %s: %v, want an error without NotRun", caller.Name(), err)
+						}
+					}
+					direct := vatwork.Find[Shop](caller, "supplier")
+					for _, err := range []error{direct.Place(ctx, "tea").Confirm(ctx), direct.Place(ctx, "tea").Resolve(ctx)} {
+						if !errors.Is(err, vat.NotRun) {
+							t.Errorf("at %s, without the shop: %v, want NotRun", caller.Name(), err)
+						}
+					}
+				}
+			})
 		})
 	}
 }

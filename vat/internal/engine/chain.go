@@ -33,7 +33,7 @@ type failure struct {
 	host   *session.Session // may be nil
 	reason string           // the text of the exception, which pipelined calls inherit
 
-	followsCall bool // as in the Call
+	isNotRun bool // This call was refused, and no earlier one of its expression has run. Only then does its chain get the code NotRun.
 
 	isGivenUp bool  // The call's context has ended.
 	why       error // what the call was waiting for then; may be nil
@@ -110,7 +110,8 @@ func (c *Call) findFailure() {
 		c.failed = c.to.failureFor(c.err)
 	}
 	if c.failed == nil && len(c.pipelined) > 0 {
-		c.failed = &failure{method: c.method, host: c.host, reason: fault.ExceptionOf(c.err).Reason, followsCall: c.followsCall}
+		e := fault.ExceptionOf(c.err)
+		c.failed = &failure{method: c.method, host: c.host, reason: e.Reason, isNotRun: e.IsNotRun() && !c.followsCall}
 	}
 }
 
@@ -183,8 +184,9 @@ func (f failure) explainWait(err error) (*failure, error) {
 // in a turn.
 func (e *Engine) errorOf(m *capnp.Method, host *session.Session, f *failure, err error) error {
 	if f.caused(err) {
-		if m, host = f.method, f.host; f.followsCall {
-			err = fault.ExceptionOf(err).AfterRun()
+		m, host = f.method, f.host
+		if e := fault.ExceptionOf(err); e.IsNotRun() && !f.isNotRun { // as when a method has run, and returned the reference of a refused call
+			err = e.AfterRun()
 		}
 	}
 	return fault.OfCall(m, e.nameOf(host), err)
@@ -208,10 +210,16 @@ func (r *Ref) brokenBy(err error) *failure {
 		if !r.isBrokenWith(e) {
 			break
 		}
-		first = &failure{method: s.call.method, host: session.FinalHostOf(s.target.destination()), reason: e.Reason, followsCall: s.call.followsCall}
+		first = &failure{method: s.call.method, host: session.FinalHostOf(s.target.destination()), reason: e.Reason, isNotRun: s.call.wasRefused()}
 		r = s.target
 	}
 	return first
+}
+
+// wasRefused is failure.isNotRun for a call that hasn't ended, in a turn.
+func (c *Call) wasRefused() bool {
+	r := c.local.Results
+	return !c.followsCall && r != nil && r.Failure() != nil && r.Failure().IsNotRun()
 }
 
 // isBrokenWith reports whether e, the exception of a call, is that of r itself. The news of that may still be on its way.

@@ -91,7 +91,7 @@ func (t *cycleTest) end() {
 const maxHops = 32 // vats whose names or narrowed references forward one call, one after the other; beyond: the call fails
 
 var errNameCircle = &rpc.Exception{Type: rpc.Failed, Reason: fmt.Sprintf(
-	"the call goes in a circle: %d vats have forwarded it; a name or a reference from Find leads back to itself", maxHops)}
+	"the call probably goes in a circle: %d vats have forwarded it, which is the limit; does a name or a reference from Find lead back to itself?", maxHops)}
 
 // HopsAfterRelay returns Hops for the call with which a relay forwards c.
 func (c *Call) HopsAfterRelay() uint8 {
