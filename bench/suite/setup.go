@@ -111,12 +111,6 @@ func (s *benchRun) addCallers(x subject, callers ...int) {
 	}
 }
 
-// addOwn adds a subject of Vatwork that runs entirely in this process.
-func (s *benchRun) addOwn(what, transport string, op func(context.Context) error, callers ...int) {
-	row := Row{System: systems.Vatwork.Name, Transport: transport, Case: what, Processes: 1}
-	s.addCallers(subject{row: row, usage: ownUsage, op: op}, callers...)
-}
-
 // addFloor adds one exchange over raw connections for each of the cases.
 func (s *benchRun) addFloor(ctx context.Context, processes int, cases ...string) {
 	c := s.connect(ctx, overTCP(systems.Raw), processes)

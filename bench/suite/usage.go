@@ -93,8 +93,3 @@ func (s *benchRun) addMemory(system, what, transport string, processes, n int, b
 		Bytes: float64(max(bytes, 1)) / float64(n), Rounds: 1, Measured: n,
 	})
 }
-
-// addGrowth adds a row for the memory of n things of Vatwork, which f creates in this process.
-func (s *benchRun) addGrowth(what string, n int, f func()) {
-	s.addMemory(systems.Vatwork.Name, what, "none", 1, n, growth(ownMemory, f))
-}

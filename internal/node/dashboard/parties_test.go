@@ -72,7 +72,9 @@ func TestThreeParties(t *testing.T) {
 		t.Fatal(err)
 	}
 	// If the Accept has waited for a second, Alice has also checked the vine with a marker.
-	isMarker := func(x handoffs.Step) bool { return kindOf(x.Line) == builtin.Marker || kindOf(x.Question) == builtin.Marker }
+	isMarker := func(x handoffs.Step) bool {
+		return kindOf(x.Line) == builtin.Marker || kindOf(x.Question) == builtin.Marker
+	}
 	isDone := func(d *handoffs.Diagram) bool {
 		return d.Handoffs[0].Outcome == handoffs.Done && len(slices.DeleteFunc(slices.Clone(d.Steps), isMarker)) == 23
 	}
