@@ -86,8 +86,17 @@ func TestHostsTwoHomes(t *testing.T) {
 	c := newPair(t)
 	c.must(c.network.plug(1, false))
 	for _, n := range c.nodes {
+		// A node with an empty file waits for the members in Join, so each begins as the first node of a cluster.
+		join := n.Join
+		n.Join = nil
 		c.must(n.start())
 		_, err := n.ask(order{Serve: ownFile})
+		c.must(err)
+		c.say(n, "first")
+		c.must(n.stop())
+		n.Join = join
+		c.must(n.start())
+		_, err = n.ask(order{Serve: ownFile})
 		c.must(err)
 		if at := c.say(n, fmt.Sprint("alone at ", n.Name)); at != n.Name {
 			t.Errorf("%s has the ledger of %s", at, n.Name)
