@@ -109,8 +109,8 @@ func TestWrongCommandLines(t *testing.T) {
 		args []string
 		want string
 	}{
-		{"no name", nil, "want one NAME, got 0 arguments; the names are calls, "},
-		{"unknown name", []string{"nonesuch"}, `no bench is called "nonesuch"; the names are calls, `},
+		{"no name", nil, "want one NAME, got 0 arguments; the names are serving, calls, "},
+		{"unknown name", []string{"nonesuch"}, `no bench is called "nonesuch"; the names are serving, calls, `},
 		{"no rounds", []string{"local", "--rounds", "0"}, "--rounds and --many must be 1 or more"},
 		{"negative time", []string{"local", "--for", "-1s"}, "--for must not be negative"},
 		{"wrong regexp", []string{"local", "--only", "x64["}, "--only: error parsing regexp"},

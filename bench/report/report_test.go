@@ -14,7 +14,7 @@ var rows = []suite.Row{
 	{Bench: "calls", System: "vatwork", Transport: "tcp", Mode: "serial", Processes: 2, Micros: 30, Least: 29, Most: 31.5, P50: 28, P99: 90, Rate: 33333, Allocs: 24, CPU: 12, Ratios: map[string]float64{"raw": 2.4}},
 	{Bench: "calls", System: "raw", Transport: "tcp", Mode: "serial", Processes: 2, Micros: 12.5, Ratios: map[string]float64{"vatwork": 0.4}},
 	{Bench: "calls", System: "grpc", Transport: "tcp", Mode: "serial", Processes: 2, Error: "it broke\nat line 3"},
-	{Bench: "scale", System: "vatwork-actors", Transport: "none", Mode: "idle", Case: "an object", Processes: 1, Bytes: 1234.4},
+	{Bench: "actors", System: "vatwork-actors", Transport: "none", Mode: "idle", Case: "an object", Processes: 1, Bytes: 1234.4},
 }
 
 func TestText(t *testing.T) {

@@ -150,6 +150,7 @@ func TestSummarize(t *testing.T) {
 		{Wall: 60 * us, Usage: usage{9, 2 * us, 700}, Latencies: []time.Duration{60 * us}},
 	})
 	want := Row{Micros: 20, Least: 10, Most: 60, Each: []float64{20, 10, 60}, P50: 10, P99: 10, Rate: 50_000, Allocs: 4, CPU: 2, Traffic: 100, Rounds: 3, Measured: 4}
+	want.eachCPU = []float64{5, 1, 2}
 	if fmt.Sprint(r) != fmt.Sprint(want) {
 		t.Errorf("%+v\nwant\n%+v", r, want)
 	}
