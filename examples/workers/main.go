@@ -28,7 +28,7 @@ func main() {
 	slog.SetLogLoggerLevel(slog.LevelWarn)
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	if len(os.Args) < 3 {
+	if len(os.Args) != 4 {
 		runUser(ctx)
 		return
 	}
