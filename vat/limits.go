@@ -17,6 +17,8 @@ import (
 // "overloaded" means that a call fails with an exception of that type, which usually names the limit. "Abort" means
 // that the session closes, and the peer is told why. [Vat.Exceeded] counts both. transport.Limits has the limits for
 // messages and handshakes.
+//
+// CallBytes applies separately to the peer's one-way messages, and adds 1,280 bytes for each stream item of a two-party peer.
 type Limits struct {
 	// To and from one peer, at a time.
 	Questions    int // outstanding calls to the peer; beyond: overloaded, or Abort at twice as many unexpected third-party answers. 65,536

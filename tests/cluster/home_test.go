@@ -86,7 +86,7 @@ func TestHostsTwoHomes(t *testing.T) {
 	c := newPair(t)
 	c.must(c.network.plug(1, false))
 	for _, n := range c.nodes {
-		// A node with an empty file waits for the members in Join, so each begins as the first node of a cluster.
+		// Serve fails on an empty file if the nodes in Join are unreachable. So create an object without Join, and then restart.
 		join := n.Join
 		n.Join = nil
 		c.must(n.start())

@@ -41,7 +41,8 @@ func TestChainIsNeverNotRun(t *testing.T) {
 	}
 }
 
-// TestReturnedRefusalIsNotPassedOn has a method run, and then return the reference from a call of its own that is refused.
+// TestReturnedRefusalIsNotPassedOn checks that a chain doesn't fail with NotRun after its first method has run. That method calls a
+// supplier, which refuses the call, and returns the resulting reference.
 func TestReturnedRefusalIsNotPassedOn(t *testing.T) {
 	for name, place := range map[string]func(context.Context, Shop) Order{
 		"pending": func(ctx context.Context, s Shop) Order { return s.Place(ctx, "tea") },

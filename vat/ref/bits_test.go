@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -36,7 +37,7 @@ func TestLongBoolList(t *testing.T) {
 	}
 }
 
-// A list of Void takes no memory, so it can easily have more elements than a message can count.
+// TestTooLongListIsRefused exceeds Cap'n Proto's maximum list length. It uses Void, whose elements take no memory.
 func TestTooLongListIsRefused(t *testing.T) {
 	for _, n := range []int{1 << 29, math.MaxInt&^(1<<29-1) | 5} {
 		if _, err := ref.Marshal(&all.Lists{Voids: make([]struct{}, n)}); err == nil || !strings.Contains(err.Error(), "Cap'n Proto allows") {
@@ -44,6 +45,32 @@ func TestTooLongListIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// TestTooLongBytesAreRefused writes Text and Data whose length overflows 32 bits. Their memory is never touched.
+func TestTooLongBytesAreRefused(t *testing.T) {
+	if math.MaxInt == math.MaxInt32 {
+		t.Skip("needs 64-bit lengths")
+	}
+	n := int64(1<<32 + 5)
+	data := make([]byte, n)
+	text := unsafe.String(&data[0], n)
+	for name, write := range map[string]writeFunc{
+		"Data":       func(w ref.Writer) { w.SetData(0, data) },
+		"Text":       func(w ref.Writer) { w.SetText(0, text) },
+		"List(Text)": func(w ref.Writer) { w.SetTexts(0, []string{text}) },
+	} {
+		if _, err := ref.Marshal(&write); err == nil || !strings.Contains(err.Error(), "Cap'n Proto allows") {
+			t.Errorf("%s: %v, want an error that names the limit", name, err)
+		}
+	}
+}
+
+// A writeFunc is a struct with one pointer, which the function sets.
+type writeFunc func(ref.Writer)
+
+func (*writeFunc) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 1} }
+func (*writeFunc) ReadCapnp(ref.Reader)        {}
+func (f *writeFunc) WriteCapnp(w ref.Writer)   { (*f)(w) }
 
 func TestBytesAfterMessageAreRefused(t *testing.T) {
 	x := &all.Lists{Texts: []string{"a"}}

@@ -33,7 +33,8 @@ type failure struct {
 	host   *session.Session // may be nil
 	reason string           // the text of the exception, which pipelined calls inherit
 
-	isNotRun bool // This call was refused, and no earlier one of its expression has run. Only then does its chain get the code NotRun.
+	// isNotRun is set if this call was refused, and no earlier call of the chain has run. Only then is the chain safe to retry.
+	isNotRun bool
 
 	isGivenUp bool  // The call's context has ended.
 	why       error // what the call was waiting for then; may be nil
@@ -216,7 +217,7 @@ func (r *Ref) brokenBy(err error) *failure {
 	return first
 }
 
-// wasRefused is failure.isNotRun for a call that hasn't ended, in a turn.
+// wasRefused reports whether c, which hasn't ended yet, is the first call of its chain and was refused. It must be called in a turn.
 func (c *Call) wasRefused() bool {
 	r := c.local.Results
 	return !c.followsCall && r != nil && r.Failure() != nil && r.Failure().IsNotRun()

@@ -8,7 +8,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// A peer is a member, a client on the allowlist, or a guest. This file decides which, and so what is removed from its messages:
+// This file classifies each peer as a member, a client on the allowlist, or a guest. The class decides what is redacted from the
+// messages that the peer receives:
 //
 //   - Only members, control sockets and trusted listeners get the private parts of errors, such as a panic's value. All others, who are
 //     called strangers, get the error's type and codes: see rpc.Exception.ForStranger.

@@ -1,7 +1,7 @@
 // Package shutdown stops a vat gracefully. Code that the stop waits for is served, and isn't canceled before the deadline.
 //
-// Work is what Vat.Shutdown's comment lists, such as the calls and one-way messages in mailboxes. The stop runs it before it stops
-// the actors. What is left at the deadline is cut off, and counted in the stop's error.
+// A stop first finishes the accepted work, such as queued calls and one-way messages, and then stops the actors. Work that is
+// unfinished at the deadline is canceled, and reported in the stop's error. Vat.Shutdown documents what counts as work.
 //
 // The stop is a table of stages. Each begins a phase, says what it serves, starts something, and surveys the vat until a
 // condition holds or its deadline has passed. Read the files in this order:
