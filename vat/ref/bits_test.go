@@ -65,7 +65,7 @@ func TestTooLongBytesAreRefused(t *testing.T) {
 	}
 }
 
-// A writeFunc is a struct with one pointer, which the function sets.
+// writeFunc adapts a function to a Cap'n Proto struct with one pointer field.
 type writeFunc func(ref.Writer)
 
 func (*writeFunc) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 1} }
