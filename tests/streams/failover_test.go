@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/internal/follow"
 	"github.com/vatwork/vatwork/internal/testutil/fixture"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
@@ -216,6 +217,43 @@ func TestStreamLeavesStuckObject(t *testing.T) {
 		fixture.Check(w.T, w.open(w.front).Write(w.Context(), item(1, 1)))
 		if time.Sleep(time.Second); w.storedBy(1) != 1 {
 			w.Error("the next stream waits for the stuck one")
+		}
+	})
+}
+
+// TestSenderStartsOverAfterStuckObject is like TestStreamLeavesStuckObject, for a sender that keeps its reference. The stuck item
+// fails after all, which the sender must learn.
+func TestSenderStartsOverAfterStuckObject(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, host, front := t.Context(), sim.Start("host", quiet), sim.Start("front", quiet)
+		var stored atomic.Int32
+		outcome := make(chan error)
+		defer close(outcome)
+		publish := func(write func() error) {
+			sink := files.SinkFunc(func(context.Context, []byte) error { return write() })
+			fixture.Check(t, vatwork.Publish(ctx, host, "log", sink))
+			time.Sleep(5 * time.Second)
+		}
+		publish(func() error { return <-outcome })
+		log := vatwork.Find[files.Sink](front, "log")
+		fixture.Check(t, log.Write(ctx, nil))
+		time.Sleep(time.Second)
+		for move := range int32(2) {
+			publish(func() error { stored.Add(1); return nil })
+			patient, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			if sent, waited := log.Write(ctx, nil), log.WaitStreaming(patient); !errors.Is(sent, vat.StreamMoved) || !errors.Is(waited, vat.StreamMoved) {
+				t.Fatalf("Write() = %v, and WaitStreaming() = %v; want StreamMoved", sent, waited)
+			}
+			fixture.Check(t, log.Write(ctx, nil))
+			if time.Sleep(time.Second); stored.Load() != move+1 {
+				t.Fatal("the next stream has not reached the new object")
+			}
+		}
+		outcome <- errors.New("disk full")
+		time.Sleep(time.Second)
+		if err := front.Close(); err == nil {
+			t.Error("Close doesn't report the item that has failed")
 		}
 	})
 }

@@ -2,6 +2,7 @@ package names
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/follow"
@@ -22,13 +23,17 @@ func (f *finder) depart(ctx context.Context, h *offer, last ref.Ref, isSame bool
 		onStall = f.waitOrWithdraw
 	}
 	awaitBegun := follow.Begun(ctx, last, movePatience, onStall)
+	var haveArrived atomic.Bool
 	go func() {
 		if f.leave(h, last) {
+			haveArrived.Store(true)
 			answered()
 		}
 	}()
 	if awaitBegun() { // before the next host gets a call, or other calls could overtake those of a stream
 		answered()
+	} else if onStall != nil && haveArrived.Load() {
+		f.relay.NoteStuck()
 	}
 }
 

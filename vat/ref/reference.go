@@ -70,4 +70,7 @@ func (x Ref) Resolve(ctx context.Context) error { return x.inner().Resolve(ctx) 
 // WaitStreaming waits until all streaming calls on x have returned, and returns the error of the first one that failed.
 // That is vat.StreamMoved if they have gone to several instances. Until it has returned an error, all later calls and messages
 // on x fail with it. If goroutines share x, each whose own call has failed gets the error, too.
+//
+// If an item or a call has returned the error already, WaitStreaming doesn't wait for items at a name's former object that has
+// stalled. The next WaitStreaming does.
 func (x Ref) WaitStreaming(ctx context.Context) error { return x.inner().WaitStreaming(ctx) }

@@ -16,8 +16,7 @@ import (
 // reference's later calls at its next object. One-way messages stay at a vat that is stopping, because nobody could retry them, and its
 // deadline ends the wait.
 //
-// Stream items stay, and the call after them reports the move. Failing them would end the stream for good: WaitStreaming has to
-// return before it can start over, and that waits for the item that is stuck.
+// Stream items stay, and the call after them reports the move. The object may only be slow, and a log would lose them.
 
 var errWithdrawn = fault.ErrorOf(&rpc.Exception{
 	Type: rpc.Disconnected, Reason: "the call was withdrawn: the name leads to another object now, and the former one begins no calls",

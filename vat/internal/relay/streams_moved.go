@@ -37,6 +37,12 @@ func (h *relayHost) Object() uint32 {
 	return h.objects.Load()
 }
 
+// HasLeftStuck implements streams.Relay.
+func (h *relayHost) HasLeftStuck(object uint32) bool { return h.stuck.Load() > object }
+
+// NoteStuck says that the last object still has calls, and begins none. It is called before Replace.
+func (x *Relay) NoteStuck() { x.stuck.Store(x.objects.Load() + 1) }
+
 // Replace says that the next Connect or Bypass of a reconnecting reference has another object than the last one.
 func (x *Relay) Replace() { x.table.local.Loop.RunAfter(x.replace) }
 

@@ -96,6 +96,9 @@ func (x *Item) end(err error, lost Loss) (due []func()) {
 	if IsMoved(err) && s.all == x.runs[0] {
 		s.markMovedLocked()
 	}
+	if x.number <= s.skipped && s.failed == nil {
+		x.runs[0].isReported = false // The program has only got an earlier error.
+	}
 	if s.failed == nil && lost != nil && !x.runs[0].isReported && (x.number > s.excused || !lost.IsCanceled()) {
 		s.dropLossLocked()
 		lost.Begin()

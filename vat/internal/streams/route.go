@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -27,6 +28,9 @@ func IsMoved(err error) bool { return errors.Is(err, movedCode) }
 type Relay interface {
 	// Object returns a number that grows when calls begin to go to another object, or Several.
 	Object() uint32
+
+	// HasLeftStuck reports whether the relay has stopped waiting for that object, or a later one, whose vat still answers.
+	HasLeftStuck(object uint32) bool
 }
 
 // Several stands for the objects of a relay that spreads its calls.
@@ -97,6 +101,25 @@ func (x stop) hasLeft() bool { return x.object != Several && !x.isLossy && x.isS
 
 // isStale reports whether the relay would send a call to another object now.
 func (x stop) isStale() bool { return x.object == Several || x.relay.Object() != x.object }
+
+// SkipsStuckItems reports whether a caller may call Reset without waiting for the open items, because it has got the error
+// already, and some of them are at a former object that may never end them. If one fails later, that is a new failure of s.
+func (s *Stream) SkipsStuckItems(by Caller) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := s.runsLocked(by)
+	own := cmp.Or(all[1], all[0])
+	if own == nil || !own.isReported || s.oldest == nil {
+		return false
+	}
+	if s.oldest.number > s.skipped && !slices.ContainsFunc(own.route, stop.isStuck) {
+		return false
+	}
+	s.skipped = s.begun
+	return true
+}
+
+func (x stop) isStuck() bool { return x.hasLeft() && x.relay.HasLeftStuck(x.object) }
 
 // checkRouteLocked finds the runs of p whose route leads to another object by now, and reports whether there are any.
 func (p part) checkRouteLocked() (hasMoved bool) {

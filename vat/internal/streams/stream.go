@@ -38,6 +38,7 @@ type Stream struct {
 	renewed        uint64 // what begun was when s got its ID
 	delayed        uint64 // what begun was at the latest Link.Delay
 	excused        uint64 // what begun was at the latest Excuse
+	skipped        uint64 // what begun was when SkipsStuckItems last returned true
 	oldest, newest *Item  // a doubly linked list of the items that haven't ended
 	all            *run   // of the whole reference; may be nil
 	bySender       map[uintptr]*run
