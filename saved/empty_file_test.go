@@ -50,6 +50,19 @@ func TestServeAwaitsCluster(t *testing.T) {
 	})
 }
 
+// TestNewNodesAwaitOwner has two new nodes meet only each other.
+func TestNewNodesAwaitOwner(t *testing.T) {
+	fileDepot(t, func(d *depot) {
+		d.deploy()
+		d.in("a", func(ctx context.Context, p *purse) error { return p.add(ctx, 100) })
+		seed := d.host().Member().GossipAddr()
+		d.check(d.host().Close())
+		second := d.sim.Start("second")
+		d.sim.Start("third")
+		fixture.WantError(d.T, d.serve(d.Context(), second), "no member answers at "+seed)
+	})
+}
+
 // TestServeWithoutWaiting has the nodes that must start although nobody answers.
 func TestServeWithoutWaiting(t *testing.T) {
 	fileDepot(t, func(d *depot) {

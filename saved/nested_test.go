@@ -69,6 +69,9 @@ func TestNestedWriteIsRefused(t *testing.T) {
 			return func(ctx context.Context) error { return d.at("middle").Run(ctx, d.script(f)) }
 		}
 		d.check(vatwork.Publish(d.Context(), other, "clerk", walletapi.NewWallet(clerk{to: purses.At(other, "payee")})))
+		private := fixture.Must(vat.SpawnPrivate(other.Vat(), func(context.Context, vat.Actor) (clerk, error) {
+			return clerk{to: purses.At(other, "payee")}, nil
+		}))
 		routes := map[string]func(context.Context) error{
 			"StartWrite": run(addOne),
 			"ignored Write": run(func(ctx context.Context, p *purse) error {
@@ -83,6 +86,10 @@ func TestNestedWriteIsRefused(t *testing.T) {
 			"tail call":      through(func(ctx context.Context, _ *purse) error { return payee.Run(vat.Tail(ctx), credit) }),
 			"keyed tail call": func(ctx context.Context) error {
 				return vat.RetryWithKey(ctx, through(func(ctx context.Context, _ *purse) error { return payee.Run(vat.Tail(ctx), credit) }))
+			},
+			"private actor": func(ctx context.Context) error {
+				_, err := vat.Ask(ctx, private, func(c clerk, ctx context.Context) (bool, error) { return true, c.Run(ctx, credit) })
+				return err
 			},
 			"actor on another node": func(ctx context.Context) error {
 				return vatwork.Find[walletapi.Wallet](d.host(), "clerk").Run(ctx, credit)
@@ -103,8 +110,9 @@ func TestNestedWriteIsRefused(t *testing.T) {
 	}, "file")
 }
 
-// TestNestedOneWayWriteIsRefused sends the credit one-way, directly and through an actor. The first fails at once, and the second is a dead letter.
-func TestNestedOneWayWriteIsRefused(t *testing.T) {
+// TestNestedOneWayWrite sends the credit one-way, directly and through an actor. The first fails at once. The second is sent in each
+// run, because nobody would get its error.
+func TestNestedOneWayWrite(t *testing.T) {
 	atDepots(t, func(d *depot) {
 		credit := d.script(addOne)
 		actor := fixture.Must(vat.Spawn[walletapi.Wallet](d.host().Vat(), walletapi.WalletMethods, func() walletapi.WalletServer {
@@ -117,8 +125,8 @@ func TestNestedOneWayWriteIsRefused(t *testing.T) {
 		})
 		d.remind("payer", method)
 		time.Sleep(5 * time.Second)
-		if d.wantCents("payee", 0); d.host().Vat().DeadLetters() != 2 {
-			d.Errorf("there are %d dead letters, want 2", d.host().Vat().DeadLetters())
+		if d.wantCents("payee", 2); d.host().Vat().DeadLetters() != 0 {
+			d.Errorf("there are %d dead letters", d.host().Vat().DeadLetters())
 		}
 	}, "file")
 }
@@ -269,4 +277,21 @@ func TestOutsidersOutcomeAfterCall(t *testing.T) {
 			d.Error("the call wasn't repeated")
 		}
 	}, "shared")
+}
+
+// TestKeyStoresNoRefusal retries a keyed call that its method has refused.
+func TestKeyStoresNoRefusal(t *testing.T) {
+	atDepots(t, func(d *depot) {
+		var runs atomic.Int32
+		credit := d.script(func(ctx context.Context, p *purse) error {
+			if runs.Add(1) == 1 {
+				return vat.Refuse(errors.New("busy"))
+			}
+			return p.add(ctx, 1)
+		})
+		ctx := vat.WithIdempotencyKey(d.Context(), "order 17")
+		fixture.WantError(d.T, d.at("a").Run(ctx, credit), "busy")
+		d.check(d.at("a").Run(ctx, credit))
+		d.wantCents("a", 1)
+	}, "file")
 }

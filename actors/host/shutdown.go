@@ -2,8 +2,10 @@ package host
 
 import (
 	"context"
+	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/core/capability"
@@ -12,8 +14,8 @@ import (
 // A Shutdown is an object's Shutdown method, in its most general form.
 type Shutdown func(context.Context) error
 
-// ShutdownOf returns the Shutdown method of x, or nil. The method may take a context, and may return an error. If it implements one of
-// x's schema methods, only callers may call it, and the result is nil.
+// ShutdownOf returns the Shutdown method of x, or nil. The method may take a context, and may return an error. If it implements a
+// schema's method, only callers may call it, and the result is nil.
 func ShutdownOf(x any, methods []capability.Method) Shutdown {
 	switch x := x.(type) {
 	case interface{ Shutdown() }:
@@ -22,13 +24,52 @@ func ShutdownOf(x any, methods []capability.Method) Shutdown {
 		return func(context.Context) error { return x.Shutdown() }
 	case interface{ Shutdown(context.Context) }:
 		return func(ctx context.Context) error { x.Shutdown(ctx); return nil }
-	case interface{ WaitStreaming(context.Context) error }: // x is or embeds a reference, whose Shutdown would call another object.
 	case interface{ Shutdown(context.Context) error }:
-		if !slices.ContainsFunc(methods, func(m capability.Method) bool { return strings.EqualFold(m.MethodName, "shutdown") }) {
+		NoteSchemaShutdown(x, methods)
+		t := reflect.TypeOf(x)
+		if _, isOfSchema := schemaShutdowns.Load(t); !isOfSchema && !callsOtherShutdown(t) {
 			return x.Shutdown
 		}
 	}
 	return nil
+}
+
+// schemaShutdowns has each reflect.Type whose Shutdown method has served a schema.
+var schemaShutdowns sync.Map
+
+// NoteSchemaShutdown is called when x becomes an object. The same value may also serve an interface without the method shutdown, and
+// the end of that object must not call it.
+func NoteSchemaShutdown(x any, methods []capability.Method) {
+	if _, has := x.(interface{ Shutdown(context.Context) error }); !has {
+		return
+	}
+	if slices.ContainsFunc(methods, func(m capability.Method) bool { return strings.EqualFold(m.MethodName, "shutdown") }) {
+		schemaShutdowns.Store(reflect.TypeOf(x), nil)
+	}
+}
+
+var (
+	referenceType = reflect.TypeFor[interface{ WaitStreaming(context.Context) error }]()
+	shutdownType  = reflect.TypeFor[interface{ Shutdown(context.Context) error }]()
+)
+
+// callsOtherShutdown reports whether t is or embeds a reference with a Shutdown method, which would call another object.
+func callsOtherShutdown(t reflect.Type) bool {
+	if !t.Implements(referenceType) || !t.Implements(shutdownType) {
+		return false
+	}
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return t.Kind() == reflect.Interface
+	}
+	for field := range t.Fields() {
+		if field.Anonymous && (field.Name == "Ref" && t.NumField() == 1 || callsOtherShutdown(field.Type)) {
+			return true
+		}
+	}
+	return false
 }
 
 // CallShutdown calls a Shutdown method of the actor, which must belong to a vat. The vat reports its error.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -19,7 +20,8 @@ func serveWorker(ctx context.Context, node *vatwork.Node) error {
 			return Job{}, vat.Refuse(errors.New("the worker is busy"))
 		}
 		j := job{node.Name(), target, slot.Unlock}
-		x, err := vat.Spawn[Job](node.Vat(), JobMethods, func() JobServer { return j }, vat.AsWork())
+		once := vat.Supervised(actors.Policy{On: actors.Stop}) // A restart would call Shutdown a second time.
+		x, err := vat.Spawn[Job](node.Vat(), JobMethods, func() JobServer { return j }, vat.AsWork(), once)
 		if err != nil {
 			slot.Unlock()
 		}

@@ -105,3 +105,16 @@ func TestCodesDescribeOwnCall(t *testing.T) {
 		}
 	})
 }
+
+// TestAskPassesNoRefusalOn has a method do its work, and then return the error of a private actor that refuses.
+func TestAskPassesNoRefusalOn(t *testing.T) {
+	withVat(t, vat.Config{}, func(t *testing.T, v *vat.Vat, _ *fixture.Log) {
+		queue := fixture.Must(vat.SpawnPrivate(v, func(context.Context, vat.Actor) (int, error) { return 0, nil }))
+		_, err := spawnDesk(v, func(ctx context.Context, _ string) (string, error) {
+			return vat.Ask(ctx, queue, func(int, context.Context) (string, error) { return "", vat.Refuse(errors.New("full")) })
+		}).Ask(t.Context(), "")
+		if err == nil || errors.Is(err, vat.NotRun) {
+			t.Errorf("the method has run, and its caller gets %v", err)
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -268,4 +269,51 @@ func TestCloseCountsUnreceived(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestStartEndsWithVat has a method start a loop that would never end by itself.
+func TestStartEndsWithVat(t *testing.T) {
+	withVat(t, vat.Config{}, func(t *testing.T, v *vat.Vat, log *fixture.Log) {
+		var loop context.Context
+		fixture.Must(spawnDesk(v, func(ctx context.Context, _ string) (string, error) {
+			vat.Start(ctx, func(ctx context.Context) error {
+				for loop = ctx; ctx.Err() == nil && time.Now().Hour() == 0; time.Sleep(time.Second) {
+					_, _ = DeskFunc(echo).Ask(ctx, "heartbeat")
+				}
+				return nil
+			})
+			return "", nil
+		}).Ask(t.Context(), ""))
+		time.Sleep(time.Second / 2)
+		fixture.Check(t, v.Close())
+		if synctest.Wait(); loop.Err() == nil || !strings.Contains(log.String(), "vat.Start was still running") {
+			t.Errorf("the function's context has the error %v, and the log has %q", loop.Err(), log)
+		}
+	})
+}
+
+// TestCanceledCallerHidesNoLoss has methods write to a shared log. The first one's caller gives up, which fails the later items, too.
+func TestCanceledCallerHidesNoLoss(t *testing.T) {
+	withVat(t, vat.Config{}, func(t *testing.T, v *vat.Vat, _ *fixture.Log) {
+		audit := LogFunc(func(ctx context.Context, line string) error {
+			if line == "first" {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		})
+		desk := spawnDesk(v, func(ctx context.Context, line string) (string, error) {
+			err := audit.Write(ctx, line)
+			if vat.Go(ctx); line == "first" {
+				<-ctx.Done()
+			}
+			return "", errors.Join(err, ctx.Err())
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		first := vat.Start(ctx, func(ctx context.Context) error { _, err := desk.Ask(ctx, "first"); return err })
+		fixture.Must(desk.Ask(t.Context(), "second"))
+		cancel()
+		fixture.WantError(t, first(), "canceled")
+		time.Sleep(time.Second)
+		fixture.WantError(t, v.Close(), "1 calls or streams have failed")
+	})
 }

@@ -12,6 +12,14 @@ interface Log {
   write @0 (line :Text) -> stream;
 }
 
+interface Editor {
+  edit @0 (change :Text, log :Log) -> (answer :Text);
+}
+
+interface Admin {
+  shutdown @0 ();
+}
+
 interface Cents {
   cents @0 () -> (cents :Int64);
 }

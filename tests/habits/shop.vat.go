@@ -144,6 +144,96 @@ func LogMethods(all []ref.Method, s LogServer) []ref.Method {
 	)
 }
 
+type Editor struct{ ref.Ref }
+
+func (x Editor) Edit(ctx context.Context, change string, log Log) (answer string, err error) {
+	c := ref.Begin(ctx, x.Ref, &editor_edit, capnp.ObjectSize{PointerCount: 2}, len(change))
+	p := c.Params()
+	p.SetText(0, change)
+	p.SetRef(1, log.Ref)
+	c.ReturnsText(0)
+	r := c.Wait()
+	defer c.End()
+	return r.Text(0), r.Err()
+}
+
+// EditorServer has the methods of an object.
+type EditorServer interface {
+	Edit(ctx context.Context, change string, log Log) (answer string, err error)
+}
+
+// NewEditor returns a reference to a new object, which runs its calls one at a time.
+func NewEditor(s EditorServer) Editor {
+	return Editor{Ref: ref.New(EditorMethods(nil, s), s)}
+}
+
+// EditorFunc returns a new Editor that calls f for Edit.
+func EditorFunc(f func(ctx context.Context, change string, log Log) (answer string, err error)) Editor {
+	return NewEditor(editor_func(f))
+}
+
+type editor_func func(ctx context.Context, change string, log Log) (answer string, err error)
+
+func (f editor_func) Edit(ctx context.Context, change string, log Log) (answer string, err error) {
+	return f(ctx, change, log)
+}
+
+// EditorMethods adds the methods of s, for vat.SpawnActor, saved.Implement and vat.Only.
+func EditorMethods(all []ref.Method, s EditorServer) []ref.Method {
+	return append(all,
+		ref.Handle(&editor_edit, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			change := p.Text(0)
+			log := Log{Ref: p.Ref(1)}
+			if err := p.Err(); err != nil {
+				return err
+			}
+			answer, err := s.Edit(ctx, change, log)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(answer))
+			r.SetText(0, answer)
+			return r.Err()
+		}),
+	)
+}
+
+type Admin struct{ ref.Ref }
+
+func (x Admin) Shutdown(ctx context.Context) error {
+	c := ref.Begin(ctx, x.Ref, &admin_shutdown, capnp.ObjectSize{}, 0)
+	return ref.Run(c)
+}
+
+// AdminServer has the methods of an object.
+type AdminServer interface {
+	Shutdown(ctx context.Context) error
+}
+
+// NewAdmin returns a reference to a new object, which runs its calls one at a time.
+func NewAdmin(s AdminServer) Admin {
+	return Admin{Ref: ref.New(AdminMethods(nil, s), s)}
+}
+
+// AdminFunc returns a new Admin that calls f for Shutdown.
+func AdminFunc(f func(ctx context.Context) error) Admin { return NewAdmin(admin_func(f)) }
+
+type admin_func func(ctx context.Context) error
+
+func (f admin_func) Shutdown(ctx context.Context) error {
+	return f(ctx)
+}
+
+// AdminMethods adds the methods of s, for vat.SpawnActor, saved.Implement and vat.Only.
+func AdminMethods(all []ref.Method, s AdminServer) []ref.Method {
+	return append(all,
+		ref.Handle(&admin_shutdown, func(ctx context.Context, _ *ref.Incoming) error {
+			return s.Shutdown(ctx)
+		}),
+	)
+}
+
 type Cents struct{ ref.Ref }
 
 func (x Cents) Cents(ctx context.Context) (cents int64, err error) {
@@ -415,6 +505,8 @@ var (
 	shop_place      = capnp.Method{InterfaceID: 0xc4d6befcff49087b, MethodID: 0, InterfaceName: "shop.capnp:Shop", MethodName: "place"}
 	order_confirm   = capnp.Method{InterfaceID: 0xc155cf17a3daa079, MethodID: 0, InterfaceName: "shop.capnp:Order", MethodName: "confirm"}
 	log_write       = capnp.Method{InterfaceID: 0x963cafbf1c48be36, MethodID: 0, InterfaceName: "shop.capnp:Log", MethodName: "write"}
+	editor_edit     = capnp.Method{InterfaceID: 0xabb06e3c927d3219, MethodID: 0, InterfaceName: "shop.capnp:Editor", MethodName: "edit"}
+	admin_shutdown  = capnp.Method{InterfaceID: 0xa196a61eb05ec7ef, MethodID: 0, InterfaceName: "shop.capnp:Admin", MethodName: "shutdown"}
 	cents_cents     = capnp.Method{InterfaceID: 0xc5035cd3bd77e780, MethodID: 0, InterfaceName: "shop.capnp:Cents", MethodName: "cents"}
 	dollars_dollars = capnp.Method{InterfaceID: 0xdc14d655fb2554d3, MethodID: 0, InterfaceName: "shop.capnp:Dollars", MethodName: "dollars"}
 	desk_ask        = capnp.Method{InterfaceID: 0xa45da5ccd527890b, MethodID: 0, InterfaceName: "shop.capnp:Desk", MethodName: "ask"}
@@ -432,20 +524,23 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqsVm1sFFUXPmc+l7eQ7XD75n0xmI2kDVLTpbRA0o24FEhWsYQO2h+ixAztdLvp7uyys7UBlUojRDDRVAIGNIGIQIgSgpEfaABF+wNFkBBQEP+gxEhCohgS
-PzBj7t3e+djtDn/8N7vnuee557nPPee2LhAXS/Om7YmAoPfJiqP8dqVzw0OvjQPKIJCj0mqySHoTROf5yGPO3ZOXPwetTvRAgOSCNEp2SSoA2SGlyAn65Rx4
-bnztlRnfngatHgFkpFFZvglIjktJQOe7pTsv/Lji4Nv+eKd8G5DcYfH1e6/u+9/5nk+ryDLyNjJPpvAWOUV66Jdz3vhh/sKzDZtA0xCA8rcbsoAgOYuVUwtv
-nZMP+CJr5P/QyMKTj848deThnVUEW+UNRGcEK+QUGWIExzdfm63se287aFF3tyfk64BknUx3+9JPwycuPiOOVyW7IW8jh1myQ3KKXGDJ2n/emtg/3ve1tyfy
-vXwbJGfv+lv1W1YnfgVdQx6ZofwJSL5iLBefbPqr53LDtSqWTmU3maIwiZUUaaFfzhdvqYP9mx8/BBrhlXco02nlp0b62/qFmR+DTjhN+3rlPgQkLQrlqds6
-+9LZ/WvereLZr4ySHOPJKCkyxnheHnvk/bMbW7/xH+QV5SoVkiV7umnlCxt3bPrAH/+vSqU7w+LZ0we7P/y941gV2SJ1G5FVCkc1RebQLwefer2/+ZUu33GS
-Bep1kJyOnpbOj9L3HysHyizrVGq3JpWydH2ZX/7qZ+8crmLZpb5BDMayRk2RzYzl7+SZG3eTZBS06ZxlTL0JkjPzXN/2S+ciW8oBWaCRKRFq2k3qMKDzy9hw
-68iRPdRT6LGUcS9GRskfjOgOw5ZMu2TPHTCEtZmSPdceyBfivUbBKoDeiOi7a53NvruwqM3n245ZPt8taPPZY94S3xm2NPs0ntPmk6Ip4dvxA83RJwbyhdjK
-Yp9ZVLvy6dhS0yrZI8vy2axRtKPLTHsw1mObRTvZlU9nLDtKfzh84yBahZo1JVjqbkRdEmVfc0DeBTStDQRNVmOFrNFrLsZuRDezYhUSdDnw7JXJaTDOFjZ2
-G0Ujh7YuiRKAhADatGYAPSKi3iBgNFMyczgVBJwKXn6hMkW0aORstxYphG6VaQ9lxVKAr83ji+Wplqh5BwiIWm3qVWbMHsqW7No6lk/HE5I3PuR9TtOWMCFH
-evNWf6aYC0qJViHBMgDUro8B4hPrXTk4IDIJggJqnk4Q7JbIEeIkEIYAqC0DtacnAm/OaB39ZLh997O7XDcNFzOlCjdB0iokuvLp2vV35dNxtpBXBrXslM1Y
-5qR2CqRQ/W6qPlF2y7xi+HBAPgzcYnopsPo82fqw82SAOFvNKhJzdmCzgXjMCDe/H0wPSs3Wdj9D0TcEyhX6BLIkzaDpxUrOiQ4Enkh8tiEfZa7t+8rYaplY
-ErEYUtoETXwiRWOyfPwBp1ZiJvqNm1S+V1Jubr9mSzzN+P6xDgSsAwwl590npO3Spu3Jxkc18pmsabOYbKphD1Y3Xbq45rWmwbhhD/JL4i9oOYA+VUT9/wI6
-64ZMu5TJWwAw6VUJ5BHDrOci3Qbh50x4IiYNyx42i+F03LwhN5MNO089/vZA/tZw1UubpWrDsdVh95IB4mmz5PaZwE4DYTX0UnrQsjS1B+CQbRax3pv6gFhf
-oVAgWTR8HE28BDyN+MsJ+UspXCO2HO3QXpyxfCKhXdlnvfA9xrYP647tiKvSHKpSo4h6q4AaYgPSP1vonw+KqM8XMGoZObfZRwcMe6BW5/dY7jXN2QuKivfv
-7oO7D/4ZANW7SV8=
+eNqsVm9sG2cZfx6ffXdOOjm3NxMUFSyiRiMe9TJnrYg1cJMt8loSLTfIhw02dIsvjol99nwOUce6kIhVJAhQUrWiA8TKSKNpoK6ICBXECoMIFbqOadog7Sq0
+AqpaqYKUL/xpOfS+9nt39tkXhPh29vO8z+99fu/v+dNrCXuD99x2sg0C6tMh0RL/tjHw1F1fXQcMQYC8EXqUDIV+BIL1eXmfdfOVt38JSrvgOAGSzdA8OR2S
+AMhaKE0u0S/rxOfWn9jY/vtXQelAgBBSa7d4DZBshFKA1sX7j77xp5HVb7rtmngDkNwhUvuB5y+88J7Xx37uAVsQF4kqUvcRMU2m6Zf1uvbHe/ec65wDRUGA
+oATQNycGEILWXvHMnuvnQydcloNiG7XseeXBHWdO3nfUA/Ci+BR5kgEUxDQ5wgBOP/vOneILLx0GJWLf9pJ4GZAssdtuTxxcvs94+SVPsJC0TF5jwc6KabLJ
+gq0NHr60emX6Iii302ABaj0g0dQ3xRlA69CDn13NX3j3SM3OwNakfwKSnETB/vKrx1/+wImjxz1g70qLZEWi7selNHmNflnY9YePiP/efctFwIbECNhxcfmu
+xxePfb3Ocju1fOHKzE/f/LSw7s1GXqyGJWelNNlkAH1XF5Ir65nfOmHILekGBK3nD1zvOPRochNUBbmlX6ZpXGdpvPnJ7n+Nvd35jgdFk58jPTITjJwmI/TL
++vU3pKmJZz/+IiiEX/YRmV32zOxEYiKw4yegEg7Td0x+HwKSEZnitC/c+da5lce+68FZl+fJVxjOgpwmpxjOF5c+9r1zz/T+zi3Lf8gXqCxYsE91P/T0M0fm
+fuC27w5TIVxl9vyrq6M//Hv/mgfssfAi6Q5T9w+G02RfmL3NI1+biH1p2CVOMha+DEGrf2zXwI+z71+rGqooS2FaPENhijL8m+L+L//iO9/3oJwOL5M5hnIw
+nCYrDOVW6uyfb6bIfFVODOVU+BoVwPnM4bfOy4fcOuxpozo8HqY6/OvSTO/syW/TCkEHper3rbZ5sr2Nft3RRn0rulkx757UAk/kKubd5mSxFB/XSkYJ1A8j
+ujqHGnNV9kjCVYX7ulxVNJR0qXwg4VLkRxMu4fQPul53d8zF/j0JF0m7kq5cemKRT0wWS9GHyhm9LA0Xs6mhTK5SLEcHMoWcEb1fNyrm7APFfF4rm5EHdHMq
+OmbqZTM1XMzmDDNCf1g8PxCMUsvUkwxnFFENCiFXR0Te+hQlAQElJEVLeW1c34ujiHZk0Sgl6XHg0RuDU2OcHdw5qpW1AppqUAgCBBFAuS0GoMoCqp0BjOQq
+egG3QQC3gRM/0BgiUtYKpp1L0AfuYd2czguVOryEgxctUmJRcd4ZEJXW0A/rUXM6XzFb81h9KodI3u2RN3dFGWREzo4XjYlcuVBPJRqlJIsA0Do/5hCvnbfp
+4A5yEw/q0PJ16p3tFLmH0MSFeQC0poFq1SGBTyQ0Tv1spu+5zxyz1TRTzlUa1AQpo5QcLmZb5z9czMbZQZ4ZtJJTPmfoTeVUF0Jyq8mTSq3knGz4SEQ++xQl
+xrKJ6Jlcxfue7DyWW+dTBYjT0ywjoWCqsp1QTxJA3Smg2htABbET6Z+7ugDUDwmo3hvA1PikZmTtPKV8MYuK06yaKLoOMKr5V5Pbmb68lK8vp6TDd0ozzBm9
+3JTxujApfasyYg3O4ZxvBsgXAUXZDwElLFnm5HQlU5wxAMBLPYviV0rMIc5j2GS4td/oUpPcfx3TTtYnaLWi0I8Q1usdQvgmg3xzsUtqnDp6qWDn/a7NHOLs
+NFdh3QPW2bcSjdu5mWjcPZh50fUdQw2aqYvSqBmhEbM2B8EhiS9iyPcuu/lmqr5emlgQoeyTWg0mXguxMzXq1UyjT23q2UFDWwXlLdbN2aDDGb8/tkMA2wF9
+wfkM9Bn+dHVwaON7JfIFUlG6GG2SZk55Rz893HK4UGNcM6d43bgT2g+gbhNQfW8ArSendbOSK9Iybto+6uIIftKzPe0x9T90q7ogkn+rYiuXq1XVFmXki7HN
+XlZvMh3Yab+6ZA7xrF5xWo/7pnVmybcoHVfeb1rNzWlTL2OHs4gCYkcDQ3XBIv7dvLaPOhzxNR/5Wu/PETuOpu9GkDNcJKHZOO0d8xbLo8vXXh5dwzjWbBjH
+nGEcMbSCPYojk5o52Wr/cFC22inZHk/J+//eg6sP/jMAQDxqlw==
 `

@@ -124,3 +124,47 @@ func TestTailErrorNamesNode(t *testing.T) {
 		}
 	})
 }
+
+// TestDeferredCallAfterTail has a method call the object of its tail call again. That call would run first.
+func TestDeferredCallAfterTail(t *testing.T) {
+	withVat(t, vat.Config{}, func(t *testing.T, v *vat.Vat, _ *fixture.Log) {
+		target, other := spawnDesk(v, echo), spawnDesk(v, echo)
+		ask := func(deferred Desk) (string, error) {
+			return spawnDesk(v, func(ctx context.Context, question string) (string, error) {
+				defer deferred.Ask(context.Background(), "reset")
+				return target.Ask(vat.Tail(ctx), question)
+			}).Ask(t.Context(), "count")
+		}
+		_, err := ask(target)
+		fixture.WantError(t, err, "without vat.Tail")
+		if got, err := ask(other); got != "count" || err != nil {
+			t.Errorf("with another object: %q, %v", got, err)
+		}
+	})
+}
+
+// TestTailAfterItemsKeepsOrder has methods report to their parameter, before or after their tail calls. The first report is slow.
+func TestTailAfterItemsKeepsOrder(t *testing.T) {
+	for _, isDeferred := range []bool{false, true} {
+		withVat(t, vat.Config{}, func(t *testing.T, v *vat.Vat, _ *fixture.Log) {
+			var order []string
+			store := spawnDesk(v, func(_ context.Context, change string) (string, error) { order = append(order, change); return "", nil })
+			editor := EditorFunc(func(ctx context.Context, change string, log Log) (string, error) {
+				if isDeferred {
+					defer log.Write(ctx, change)
+				} else if err := log.Write(ctx, change); err != nil {
+					return "", err
+				}
+				return store.Ask(vat.Tail(ctx), change)
+			})
+			edit := func(change string, takes time.Duration) func() error {
+				log := LogFunc(func(context.Context, string) error { time.Sleep(takes); return nil })
+				return vat.Start(t.Context(), func(ctx context.Context) error { _, err := editor.Edit(ctx, change, log); return err })
+			}
+			put, remove := edit("put", time.Second), edit("delete", 0)
+			if fixture.Check(t, errors.Join(put(), remove())); strings.Join(order, " ") != "put delete" {
+				t.Errorf("the store got %q", order)
+			}
+		})
+	}
+}

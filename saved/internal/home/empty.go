@@ -49,12 +49,12 @@ func (f *File) refuseIfShared(ctx context.Context) error {
 
 const joinPatience = time.Minute // how long a node waits for its cluster before it begins a kind in its file; beyond: saved.Serve fails
 
-// awaitCluster returns an error unless the node has met the cluster that it was told to join, which may have the kind's home.
+// awaitCluster returns an error unless the node has met all nodes that it was told to join, because any of them may have the kind's home.
 func (f *File) awaitCluster(ctx context.Context, kind string) error {
 	ctx, cancel := context.WithTimeout(ctx, joinPatience)
 	defer cancel()
 	if err := f.Node.Member().AwaitJoined(ctx); err != nil {
-		return fmt.Errorf("saved: the kind %q may have objects in the file of another node, and %w. Start a member, or correct Config.Join. "+
+		return fmt.Errorf("saved: the kind %q may have objects in the file of another node, and %w. Start that node, or correct Config.Join. "+
 			"If this is the first node of a new cluster, start it once without Config.Join", kind, err)
 	}
 	return nil

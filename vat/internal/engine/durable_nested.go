@@ -40,9 +40,9 @@ func IsNested(ctx context.Context) (is bool) {
 	return is
 }
 
-// errNestedMessage stands in for the refusal of the message's write, which its sender would never learn of.
-var errNestedMessage = errors.New("a keyed method, a message or a reminder can run again, so it can't send a one-way message to a durable " +
-	"object: use saved.Send, or make a call")
+// errNestedMessage stands in for the refusal of a message's or an item's write, which its sender would never learn of.
+var errNestedMessage = errors.New("a keyed method, a message or a reminder can run again, so it can't send a one-way message or a stream item " +
+	"to a durable object: use saved.Send, or make a call")
 
 // A repeatedCall is a Call that the runtime may make again, by running its method again or in vat.RetryWithKey.
 type repeatedCall struct{ *Call }
@@ -50,7 +50,7 @@ type repeatedCall struct{ *Call }
 // markNested gives c the mark if it needs one. c.local.Caller must be set.
 func (c repeatedCall) markNested() (err error) {
 	key := c.local.Caller.IdempotencyKey()
-	if c.options.Rerunnable == nil || !c.isOfProgram() || capability.IsStableKey(key) {
+	if c.options.Rerunnable == nil || c.raw != nil && c.raw.IsForwarded || capability.IsStableKey(key) {
 		return nil
 	}
 	if m := c.sendingMethod(); key != "" && m != nil && key == m.call.Caller.IdempotencyKey() && !(*nestedMethod)(&m.Running).isNested() {
@@ -61,8 +61,13 @@ func (c repeatedCall) markNested() (err error) {
 		return err
 	}
 	_, mayBeCallback := c.options.Rerunnable.(*nestedMethod)
-	if label := c.to.Label(); c.mode == posted && !mayBeCallback && label != nil && label.IsDurable() {
-		return errNestedMessage
+	if c.mode == posted || c.mode == streamed && !mayBeCallback {
+		if label := c.to.Label(); label != nil && label.IsDurable() {
+			return errNestedMessage
+		}
+	}
+	if c.mode == posted { // Nobody would learn that its work was refused. Like any outside effect, it is repeated with its method.
+		return nil
 	}
 	c.ctx = keepTail(callctx.WithImplicit(withoutTail(c.ctx), nestedMark), c.ctx) // A tail call reads its context again.
 	c.local.Caller, err = callctx.AddImplicit(c.local.Caller, nestedMark)

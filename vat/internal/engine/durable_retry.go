@@ -89,7 +89,7 @@ func (c repeatedCall) joinAttempt() (err error) {
 // IsTransient reports whether a method has failed because of the runtime, and not by its own decision. An idempotency key
 // doesn't store such an outcome.
 func IsTransient(err error) bool {
-	if e, ok := errors.AsType[*exc.Exception](err); ok && (e.Type == exc.Disconnected || e.Type == exc.Overloaded) {
+	if e, ok := errors.AsType[*exc.Exception](err); ok && (e.Type == exc.Disconnected || e.Type == exc.Overloaded) || IsRefusal(err) {
 		return true
 	}
 	for _, code := range []errcode.Code{Deadlock, errcode.Panicked, errcode.Stopped, session.Interrupted, errcode.NoSuchName} {

@@ -13,7 +13,8 @@ type Refusal struct{ Reason error }
 func (r *Refusal) Error() string { return r.Reason.Error() }
 func (r *Refusal) Unwrap() error { return r.Reason }
 
-func isRefusal(err error) bool {
+// IsRefusal reports whether err has a Refusal.
+func IsRefusal(err error) bool {
 	_, is := errors.AsType[*Refusal](err)
 	return is
 }

@@ -50,7 +50,7 @@ func (m *Incoming) Returned(err error) error {
 	if err == nil {
 		return nil
 	}
-	if err = errcode.Safe(err); m.Err() != nil || isOwn(m.call.Method) || isRefusal(err) { // Then the codes do describe the caller's call.
+	if err = errcode.Safe(err); m.Err() != nil || isOwn(m.call.Method) || IsRefusal(err) { // Then the codes do describe the caller's call.
 		return err
 	}
 	return fault.PassedOn(err, x != nil && x.awaitsTail.Load())

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -62,6 +63,24 @@ func (c *Call) tally() *Tally {
 	return t
 }
 
+// hasSent reports whether awaitSent has anything to wait for so far.
+func (m *Incoming) hasSent() bool {
+	return slices.ContainsFunc(m.params.Refs, func(r *Ref) bool {
+		if r == nil || r.state.Load()&isParam == 0 {
+			return false
+		}
+		o := r.outbox.Load()
+		return o != nil && o.sent.Load() != nil || r.mayHaveStream()
+	})
+}
+
+// goOnAfterReturn lets the object's next method begin while m waits for what it has sent. That method's calls would overtake a tail call.
+func (m *Incoming) goOnAfterReturn() {
+	if m.ending != tailCalled {
+		m.GoOn()
+	}
+}
+
 // awaitSent returns the outcome of a call whose method has returned err.
 func (m *Incoming) awaitSent(err error) error {
 	for _, r := range m.params.Refs {
@@ -80,7 +99,7 @@ func (m *Incoming) awaitSent(err error) error {
 // arrived: an actor that has passed itself can't take them before its call returns. It may get busy later, so the question is repeated.
 func (m *Incoming) awaitMessages(r *Ref, s *sentMessages) (err error) {
 	if s.tally.Pending() > 0 {
-		m.GoOn()
+		m.goOnAfterReturn()
 		s.tally.Seal()
 		s.tally.WaitFor(m, func() {
 			var again <-chan time.Time

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/internal/base/syncutil"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/streams"
 )
 
@@ -77,7 +78,7 @@ func Start(ctx context.Context, f func(context.Context) error) (wait func() erro
 // startMethodName stands for a function of Start in a dead letter, if none of its calls has failed.
 var startMethodName = capnp.Method{InterfaceName: "vat", MethodName: "Start"}
 
-// outlastMethod keeps the context of t alive when its method returns nil. The function must call end when it returns.
+// outlastMethod keeps the context of t alive when its method returns nil, until the vat closes. The function must call end when it returns.
 func (t *task) outlastMethod() (end func()) {
 	if t.sentWith = sendContextOf(t.given); t.sentWith == nil || t.given.Err() != nil {
 		return func() {}
@@ -97,8 +98,14 @@ func (t *task) outlastMethod() (end func()) {
 			cancel(cause)
 		}
 	})
+	e := t.sentWith.method.e
+	unwatch := context.AfterFunc(e.Closed(), func() {
+		e.Repeats.Warn("the vat has closed while a function of vat.Start was still running")
+		cancel(rpc.ErrClosed)
+	})
 	return func() {
 		stop()
+		unwatch()
 		cancel(ErrReturned)
 		stopTimer()
 	}

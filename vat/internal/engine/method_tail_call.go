@@ -7,6 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/base/goroutine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -93,6 +94,8 @@ type tailCall struct {
 	shape Shape
 	refs  []pipelined
 	held  graph.Destination // of to; belongs to the loop
+
+	isOvertaken bool // The method has made a later call on to.
 }
 
 // hold keeps the target and the parameters of c alive, even if the method releases them.
@@ -102,6 +105,43 @@ func (t *tailCall) hold(c *Call) {
 
 var errTailResults = errors.New("the method has not returned the results of its tail call unchanged, or they have other types than its own: " +
 	"make the call without vat.Tail")
+
+var errTailOvertaken = errors.New("the method has called the object of its tail call again, and that call would have run first: " +
+	"make the call without vat.Tail")
+
+// markTailTarget is called when r gets a tail call.
+func (r *Ref) markTailTarget() {
+	if r.state.Load()&hadTailCall == 0 {
+		r.state.Or(hadTailCall)
+	}
+	if s := r.source; s != nil && !s.hadTailCall.Load() {
+		s.hadTailCall.Store(true)
+	}
+}
+
+// noteOvertaking is called before any call on r, which may be null. A method's later call, such as a deferred one, would overtake its
+// tail call on the same reference.
+func (r *Ref) noteOvertaking() {
+	if r == nil || r.state.Load()&hadTailCall == 0 && (r.source == nil || !r.source.hadTailCall.Load()) {
+		return
+	}
+	if m := runningOn.Own(goroutine.Current()); m != nil && m.ending == tailCalled {
+		if t := m.epilogue.Load().tail; t != nil && (t.to == r || r.source != nil && t.to.source == r.source) {
+			t.isOvertaken = true
+		}
+	}
+}
+
+// check returns an error if t must not be sent, although its method m has returned nil.
+func (t *tailCall) check(m *Incoming) error {
+	switch {
+	case t.isOvertaken:
+		return errTailOvertaken
+	case !t.isReturnedBy(m):
+		return errTailResults
+	}
+	return nil
+}
 
 // isReturnedBy reports whether the results of m are the placeholders of t.
 func (t *tailCall) isReturnedBy(m *Incoming) bool {

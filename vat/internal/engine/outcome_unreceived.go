@@ -23,10 +23,11 @@ import (
 // when their method has returned nil, or when the garbage collector finds them unreachable.
 type unreceived struct {
 	// Engine.unreceived guards these:
-	method  *capnp.Method
-	err     error
-	unwatch func() bool // stops waiting for the method; may be nil
-	isOver  bool        // received or reported
+	method       *capnp.Method
+	err          error
+	unwatch      func() bool // stops waiting for the method; may be nil
+	isOver       bool        // received or reported
+	isDeadLetter bool
 
 	e      *Engine
 	isItem bool
@@ -101,6 +102,12 @@ func (x *lostItem) Begin() {
 func (x *lostItem) End(isDeadLetter bool) { x.end(isDeadLetter) }
 func (x *lostItem) IsCanceled() bool      { return x.isCanceled }
 
+func (x *lostItem) IsExcused() bool {
+	x.e.unreceived.mu.Lock()
+	defer x.e.unreceived.mu.Unlock()
+	return x.isOver && !x.isDeadLetter
+}
+
 func (u *unreceived) isDuringStop() bool { return u.e.Core.Drain.Phase() != stop.Serving }
 
 // collected is called by the garbage collector, outside of the synctest bubble that the vat may run in.
@@ -121,6 +128,7 @@ func (u *unreceived) end(isDeadLetter bool) {
 		u.unwatch()
 	}
 	isDeadLetter = isDeadLetter && isPending
+	u.isDeadLetter = u.isDeadLetter || isDeadLetter
 	// A stop doesn't answer for the calls that the program has canceled. Items were accepted with a nil error, so it does for those.
 	if isDeadLetter && u.isDuringStop() && (u.isItem || !errors.Is(u.err, context.Canceled)) {
 		all.lost, all.example = all.lost+1, u.err

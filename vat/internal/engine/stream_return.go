@@ -23,7 +23,7 @@ func (m *Incoming) awaitItems(r *Ref) (err error) {
 			continue
 		}
 		for link.Await(woken) == streams.Pending && m.Err() == nil {
-			m.GoOn()
+			m.goOnAfterReturn()
 			waitFor(m, m.e.backlogOf(w), func() {
 				select {
 				case <-woken:

@@ -99,13 +99,11 @@ func (x *Item) end(err error, lost Loss) (due []func()) {
 	if x.number <= s.skipped && s.failed == nil {
 		x.runs[0].isReported = false // The program has only got an earlier error.
 	}
-	if s.failed == nil && lost != nil && !x.runs[0].isReported && (x.number > s.excused || !lost.IsCanceled()) {
+	if lost != nil && !x.runs[0].isReported && (x.number > s.excused || !lost.IsCanceled()) && s.prefersLocked(lost) {
 		s.dropLossLocked()
 		lost.Begin()
-		if s.isClosed {
+		if s.lost = lost; s.isClosed {
 			due = append(due, func() { lost.End(true) })
-		} else {
-			s.lost = lost
 		}
 	}
 	if !x.runs[0].isHandedOver { // Otherwise s may have started over after an earlier item of that run.

@@ -227,17 +227,24 @@ func (s *Stream) renewLocked() {
 
 // A Loss is the failure of an item whose error the program may never ask for.
 type Loss interface {
-	Begin()                // when it is the first failure of its stream
+	Begin()                // when it begins to stand for the failures of its stream
 	End(isDeadLetter bool) // when the program has got the error, or can't get it any more
 	IsCanceled() bool      // by the item's context
+	IsExcused() bool       // It has ended without a dead letter, because the caller of its method has got an error.
+}
+
+// prefersLocked reports whether a new loss replaces the recorded one. One loss stands for all of a failed stream, but a
+// canceled item may become no dead letter, and the items behind it may have other senders.
+func (s *Stream) prefersLocked(lost Loss) bool {
+	return s.failed == nil || s.lost == nil || s.lost.IsExcused() || s.lost.IsCanceled() && !lost.IsCanceled()
 }
 
 // Close says that the program can't get an error from s any more. It returns the failure that the program has missed, or nil.
 func (s *Stream) Close() (lost Loss) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lost, s.lost, s.isClosed = s.lost, nil, true
-	return lost
+	s.isClosed = true
+	return s.lost
 }
 
 // Excuse says that the program has got the error of its context, so the items that are canceled with it are no Loss.
