@@ -41,11 +41,12 @@ func (x *room) Remind(ctx context.Context, text string, seconds float64) error {
 	return saved.StartWrite(ctx, saved.Recipe(x.Recipe), saved.Reminder("next", time.Unix(0, x.Reminders[0].At)))
 }
 
-// OnReminder runs on whichever node hosts the room when the first reminder is due.
+// OnReminder runs on whichever node hosts the room when the first reminder is due. Its writes commit together, and have to stay
+// within the limits of one write, so it leaves a long backlog to its next run.
 func (x *room) OnReminder(ctx context.Context, name string) error {
-	for len(x.Reminders) > 0 {
+	for said := 0; len(x.Reminders) > 0; said++ {
 		next := x.Reminders[0]
-		if at := time.Unix(0, next.At); at.After(saved.Now(ctx)) {
+		if at := time.Unix(0, next.At); at.After(saved.Now(ctx)) || said == 100 {
 			return saved.StartWrite(ctx, saved.Reminder(name, at))
 		}
 		x.Reminders = x.Reminders[1:]

@@ -123,7 +123,7 @@ var rules = []rule{
 	exclude("a subscription is with one member of a group", subscriber, balanced),
 	exclude("a stream belongs to one reference", stream, fresh),
 	exclude("clients have no durable objects", durableSender, client),
-	exclude("a method that can run again is refused a one-way message to a durable object", reminder|handler, message, savedAt|savedURI|granted),
+	exclude("a method that can run again is refused messages and items to a durable object", reminder|handler, message|stream, savedAt|savedURI|granted),
 	exclude("these senders differ from a method only in how a stop or a move treats them", handler|shutdown, direct|bounded),
 
 	exclude("only a name can be published elsewhere", renamed, referenceKind.except(byName)|inDatabase),

@@ -79,6 +79,21 @@ func TestCallbackIsDirect(t *testing.T) {
 	}
 }
 
+// TestStopAwaitsMessagesToCallback stops bob while carol's messages wait at alice, behind one that takes two seconds.
+func TestStopAwaitsMessagesToCallback(t *testing.T) {
+	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
+		x, _, callbacks := w.session(ctx, byTailCall)
+		alice := new(recorder)
+		check(x.Subscribe(ctx, api.NewReceiver(alice)))
+		callback := <-callbacks
+		check(errors.Join(callback.Resolve(ctx), callback.Tell(vat.OneWay(ctx), 2, api.Sender{}), callback.Stream(ctx, 1, api.Sender{})))
+		time.Sleep(100 * time.Millisecond)
+		if err := errors.Join(w.Node("bob").Close(), callback.WaitStreaming(ctx)); err != nil || len(alice.record()) != 1 {
+			t.Errorf("alice has got %v; %v", alice.record(), err)
+		}
+	})
+}
+
 func TestCallbackKeepsItsIdentity(t *testing.T) {
 	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
 		x, _, callbacks := w.session(ctx, byTailCall)

@@ -48,3 +48,37 @@ func TestQueuedCallBehindLink(t *testing.T) {
 		}
 	})
 }
+
+// An expiring object grants a link for 20 seconds, and returns children of another node's object.
+type expiring struct {
+	tenant
+	links chan string
+}
+
+func (x expiring) Written(ctx context.Context) ([]uint32, error) {
+	link, grant := saved.Grant(ctx, "guest", saved.Expires(time.Now().Add(20*time.Second)))
+	x.links <- link
+	return nil, saved.Write(ctx, grant)
+}
+
+// TestResultExpiresWithItsLink cuts the link's node off just before the expiry. The result's host must not go on.
+func TestResultExpiresWithItsLink(t *testing.T) {
+	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
+		bob, dave := w.Node("bob"), w.Node("dave")
+		x := expiring{tenant{next: w.carolAt(ctx, "bob")}, make(chan string, 1)}
+		open := func(context.Context, api.Empty) (api.ReceiverServer, error) { return x, nil }
+		must(saved.Serve(ctx, bob, saved.ServeOptions{}, saved.Implement(recorders, api.ReceiverMethods, open)))
+		must(recorders.At(bob, "a").Written(ctx))
+		child := saved.Live[api.Receiver](dave, <-x.links).Child(ctx)
+		check(call(ctx, child, 1))
+		time.Sleep(19 * time.Second)
+		w.Partition("bob")
+		time.Sleep(2 * time.Second)
+		soon, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if err := call(soon, child, 2); err == nil || len(w.record()) != 1 {
+			t.Errorf("after the expiry, a call returns %v, and carol has got %v", err, w.record())
+		}
+		w.Heal()
+	})
+}

@@ -173,7 +173,7 @@ func TestBatchesToMovedDurableObject(t *testing.T) {
 }
 
 // SendAll sends a whole log across a move, and then reports that.
-func TestLogCanIgnoreMove(t *testing.T) {
+func TestSendAllGoesOnAfterMove(t *testing.T) {
 	simulateFile(t, plainFile, func(w *world) {
 		var stored atomic.Int32
 		ctx := w.Context()

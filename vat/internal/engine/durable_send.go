@@ -19,6 +19,8 @@ func recorderOf(ctx context.Context) (r capability.Recorder) {
 	return r
 }
 
+func (c recordedCall) isRecorded() bool { return recorderOf(c.ctx) != nil }
+
 // withoutRecorder returns the context that hooks and interceptors get for a recorded call. Its calls are ordinary ones.
 func withoutRecorder(ctx context.Context) context.Context {
 	ctx = context.WithValue(ctx, capability.GateKey{}, nil)
