@@ -126,6 +126,7 @@ type shortFile struct{ files.FileServer }
 
 func (shortFile) Read(ctx context.Context, to files.Sink) error {
 	defer to.Release()
+	vat.Go(ctx)
 	for item := range byte(16) {
 		if err := to.Write(ctx, []byte{item + 1}); err != nil {
 			return err
