@@ -146,17 +146,19 @@ func TestDeferredCallAfterTail(t *testing.T) {
 // TestTailAfterItemsKeepsOrder has methods report to their parameter, before or after their tail calls. The first report is slow.
 func TestTailAfterItemsKeepsOrder(t *testing.T) {
 	for _, isDeferred := range []bool{false, true} {
-		withVat(t, vat.Config{}, func(t *testing.T, v *vat.Vat, _ *fixture.Log) {
+		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 			var order []string
-			store := spawnDesk(v, func(_ context.Context, change string) (string, error) { order = append(order, change); return "", nil })
-			editor := EditorFunc(func(ctx context.Context, change string, log Log) (string, error) {
+			host, user := sim.Start("host"), sim.Start("user")
+			store := spawnDesk(host.Vat(), func(_ context.Context, change string) (string, error) { order = append(order, change); return "", nil })
+			fixture.Check(t, vatwork.Publish(t.Context(), host, "editor", EditorFunc(func(ctx context.Context, change string, log Log) (string, error) {
 				if isDeferred {
 					defer log.Write(ctx, change)
 				} else if err := log.Write(ctx, change); err != nil {
 					return "", err
 				}
 				return store.Ask(vat.Tail(ctx), change)
-			})
+			})))
+			editor := vatwork.Find[Editor](user, "editor")
 			edit := func(change string, takes time.Duration) func() error {
 				log := LogFunc(func(context.Context, string) error { time.Sleep(takes); return nil })
 				return vat.Start(t.Context(), func(ctx context.Context) error { _, err := editor.Edit(ctx, change, log); return err })
