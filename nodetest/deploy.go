@@ -170,11 +170,22 @@ func (s *Simulation) boot(p *process, cfg *vatwork.Config) error {
 	cfg.Gossip = netip.AddrPortFrom(p.sockets.IP(), gossipPort).String()
 	cfg.Advertise, cfg.AdvertiseGossip, cfg.Allow = "", "", s.allowFile()
 	for _, other := range s.allProcesses() {
-		if address := other.node.Member().GossipAddr(); other.name != p.name && !slices.Contains(cfg.Join, address) {
-			cfg.Join = append(cfg.Join, address)
+		address := other.node.Member().GossipAddr()
+		if other.name == p.name || slices.Contains(cfg.Join, address) || s.isOutlived(other) {
+			continue
+		}
+		if cfg.Join = append(cfg.Join, address); !other.isRunning() {
+			p.missing = append(p.missing, other.name)
 		}
 	}
 	return s.seedKey(filepath.Join(cfg.Data, "key.pem"), p.name)
+}
+
+// isOutlived reports whether p has stopped, and its cluster has gone on without it. Then new nodes don't need its address.
+func (s *Simulation) isOutlived(p *process) bool {
+	return !p.isRunning() && slices.ContainsFunc(s.allProcesses(), func(other *process) bool {
+		return other.isRunning() && !slices.Contains(other.missing, p.name)
+	})
 }
 
 // seedKey creates a key that depends only on the seed and the name, because vat IDs decide which node gets which shards.

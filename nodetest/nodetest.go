@@ -46,6 +46,7 @@ type process struct {
 	data    string          // Config.Data as the test has set it: see Simulation.folders
 	ctx     context.Context // ends when the node has stopped or crashed
 	cancel  func()
+	missing []string // the nodes in its Config.Join that were stopped when it started
 }
 
 // New returns an empty cluster that uses real time and real sockets. Test cleanup stops it and removes its nodes'

@@ -57,9 +57,18 @@ func TestNewNodesAwaitOwner(t *testing.T) {
 		d.in("a", func(ctx context.Context, p *purse) error { return p.add(ctx, 100) })
 		seed := d.host().Member().GossipAddr()
 		d.check(d.host().Close())
-		second := d.sim.Start("second")
-		d.sim.Start("third")
-		fixture.WantError(d.T, d.serve(d.Context(), second), "no member answers at "+seed)
+		d.sim.Start("second")
+		fixture.WantError(d.T, d.serve(d.Context(), d.sim.Start("third")), "no member answers at "+seed)
+	})
+}
+
+// TestServeAfterReplacement begins a kind at a new node, long after another one has left the cluster.
+func TestServeAfterReplacement(t *testing.T) {
+	fileDepot(t, func(d *depot) {
+		d.sim.Start("steady")
+		d.check(d.sim.Start("replaced").Close())
+		time.Sleep(10 * time.Minute)
+		d.check(d.serve(d.Context(), d.sim.Start("host")))
 	})
 }
 

@@ -18,7 +18,8 @@ type countingSink struct{ items *atomic.Int32 }
 
 func (s countingSink) Write(context.Context, []byte) error { s.items.Add(1); return nil }
 
-// TestItemOfRepeatedMethod has a method that can run again send a stream item to a durable object. That takes Send.
+// TestItemOfRepeatedMethod has a method that can run again send a stream item to a durable object. That takes Send. An item to
+// another object may cause a write.
 func TestItemOfRepeatedMethod(t *testing.T) {
 	fileDepot(t, func(d *depot) {
 		var items atomic.Int32
@@ -34,5 +35,11 @@ func TestItemOfRepeatedMethod(t *testing.T) {
 		if time.Sleep(time.Second); items.Load() != 1 {
 			d.Errorf("%d items have arrived, want 1", items.Load())
 		}
+
+		credit := d.script(addOne)
+		clerk := files.SinkFunc(func(ctx context.Context, _ []byte) error { return d.at("payee").Run(ctx, credit) })
+		rerunners["keyed call"](d, "b", func(ctx context.Context, _ *purse) error { return clerk.Write(ctx, nil) })
+		time.Sleep(time.Second)
+		d.wantCents("payee", 1)
 	})
 }

@@ -55,14 +55,14 @@ var (
 
 // callsOtherShutdown reports whether t is or embeds a reference with a Shutdown method, which would call another object.
 func callsOtherShutdown(t reflect.Type) bool {
-	if !t.Implements(referenceType) || !t.Implements(shutdownType) {
+	if !t.Implements(shutdownType) {
 		return false
 	}
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	if t.Kind() != reflect.Struct {
-		return t.Kind() == reflect.Interface
+		return t.Implements(referenceType)
 	}
 	for field := range t.Fields() {
 		if field.Anonymous && (field.Name == "Ref" && t.NumField() == 1 || callsOtherShutdown(field.Type)) {

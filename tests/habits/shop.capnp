@@ -16,6 +16,10 @@ interface Editor {
   edit @0 (change :Text, log :Log) -> (answer :Text);
 }
 
+interface Opener {
+  open @0 (log :Log) -> (order :Order);
+}
+
 interface Admin {
   shutdown @0 ();
 }

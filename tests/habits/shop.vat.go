@@ -199,6 +199,58 @@ func EditorMethods(all []ref.Method, s EditorServer) []ref.Method {
 	)
 }
 
+type Opener struct{ ref.Ref }
+
+func (x Opener) Open(ctx context.Context, log Log) (order Order) {
+	c := ref.Begin(ctx, x.Ref, &opener_open, capnp.ObjectSize{PointerCount: 1}, 0)
+	c.Params().SetRef(0, log.Ref)
+	order = Order{Ref: c.Ref(0)}
+	c.Send()
+	return order
+}
+
+// OpenerServer has the methods of an object.
+type OpenerServer interface {
+	Open(ctx context.Context, log Log) (order Order, err error)
+}
+
+// NewOpener returns a reference to a new object, which runs its calls one at a time.
+func NewOpener(s OpenerServer) Opener {
+	return Opener{Ref: ref.New(OpenerMethods(nil, s), s)}
+}
+
+// OpenerFunc returns a new Opener that calls f for Open.
+func OpenerFunc(f func(ctx context.Context, log Log) (order Order, err error)) Opener {
+	return NewOpener(opener_func(f))
+}
+
+type opener_func func(ctx context.Context, log Log) (order Order, err error)
+
+func (f opener_func) Open(ctx context.Context, log Log) (order Order, err error) {
+	return f(ctx, log)
+}
+
+// OpenerMethods adds the methods of s, for vat.SpawnActor, saved.Implement and vat.Only.
+func OpenerMethods(all []ref.Method, s OpenerServer) []ref.Method {
+	return append(all,
+		ref.Handle(&opener_open, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			p := c.Params()
+			log := Log{Ref: p.Ref(0)}
+			if err := p.Err(); err != nil {
+				return err
+			}
+			order, err := s.Open(ctx, log)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, order.Ref)
+			return r.Err()
+		}),
+	)
+}
+
 type Admin struct{ ref.Ref }
 
 func (x Admin) Shutdown(ctx context.Context) error {
@@ -506,6 +558,7 @@ var (
 	order_confirm   = capnp.Method{InterfaceID: 0xc155cf17a3daa079, MethodID: 0, InterfaceName: "shop.capnp:Order", MethodName: "confirm"}
 	log_write       = capnp.Method{InterfaceID: 0x963cafbf1c48be36, MethodID: 0, InterfaceName: "shop.capnp:Log", MethodName: "write"}
 	editor_edit     = capnp.Method{InterfaceID: 0xabb06e3c927d3219, MethodID: 0, InterfaceName: "shop.capnp:Editor", MethodName: "edit"}
+	opener_open     = capnp.Method{InterfaceID: 0xc35fc6b4faa93165, MethodID: 0, InterfaceName: "shop.capnp:Opener", MethodName: "open"}
 	admin_shutdown  = capnp.Method{InterfaceID: 0xa196a61eb05ec7ef, MethodID: 0, InterfaceName: "shop.capnp:Admin", MethodName: "shutdown"}
 	cents_cents     = capnp.Method{InterfaceID: 0xc5035cd3bd77e780, MethodID: 0, InterfaceName: "shop.capnp:Cents", MethodName: "cents"}
 	dollars_dollars = capnp.Method{InterfaceID: 0xdc14d655fb2554d3, MethodID: 0, InterfaceName: "shop.capnp:Dollars", MethodName: "dollars"}
@@ -524,23 +577,24 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqsVm9sG2cZfx6ffXdOOjm3NxMUFSyiRiMe9TJnrYg1cJMt8loSLTfIhw02dIsvjol99nwOUce6kIhVJAhQUrWiA8TKSKNpoK6ICBXECoMIFbqOadog7Sq0
-AqpaqYKUL/xpOfS+9nt39tkXhPh29vO8z+99fu/v+dNrCXuD99x2sg0C6tMh0RL/tjHw1F1fXQcMQYC8EXqUDIV+BIL1eXmfdfOVt38JSrvgOAGSzdA8OR2S
-AMhaKE0u0S/rxOfWn9jY/vtXQelAgBBSa7d4DZBshFKA1sX7j77xp5HVb7rtmngDkNwhUvuB5y+88J7Xx37uAVsQF4kqUvcRMU2m6Zf1uvbHe/ec65wDRUGA
-oATQNycGEILWXvHMnuvnQydcloNiG7XseeXBHWdO3nfUA/Ci+BR5kgEUxDQ5wgBOP/vOneILLx0GJWLf9pJ4GZAssdtuTxxcvs94+SVPsJC0TF5jwc6KabLJ
-gq0NHr60emX6Iii302ABaj0g0dQ3xRlA69CDn13NX3j3SM3OwNakfwKSnETB/vKrx1/+wImjxz1g70qLZEWi7selNHmNflnY9YePiP/efctFwIbECNhxcfmu
-xxePfb3Ocju1fOHKzE/f/LSw7s1GXqyGJWelNNlkAH1XF5Ir65nfOmHILekGBK3nD1zvOPRochNUBbmlX6ZpXGdpvPnJ7n+Nvd35jgdFk58jPTITjJwmI/TL
-+vU3pKmJZz/+IiiEX/YRmV32zOxEYiKw4yegEg7Td0x+HwKSEZnitC/c+da5lce+68FZl+fJVxjOgpwmpxjOF5c+9r1zz/T+zi3Lf8gXqCxYsE91P/T0M0fm
-fuC27w5TIVxl9vyrq6M//Hv/mgfssfAi6Q5T9w+G02RfmL3NI1+biH1p2CVOMha+DEGrf2zXwI+z71+rGqooS2FaPENhijL8m+L+L//iO9/3oJwOL5M5hnIw
-nCYrDOVW6uyfb6bIfFVODOVU+BoVwPnM4bfOy4fcOuxpozo8HqY6/OvSTO/syW/TCkEHper3rbZ5sr2Nft3RRn0rulkx757UAk/kKubd5mSxFB/XSkYJ1A8j
-ujqHGnNV9kjCVYX7ulxVNJR0qXwg4VLkRxMu4fQPul53d8zF/j0JF0m7kq5cemKRT0wWS9GHyhm9LA0Xs6mhTK5SLEcHMoWcEb1fNyrm7APFfF4rm5EHdHMq
-OmbqZTM1XMzmDDNCf1g8PxCMUsvUkwxnFFENCiFXR0Te+hQlAQElJEVLeW1c34ujiHZk0Sgl6XHg0RuDU2OcHdw5qpW1AppqUAgCBBFAuS0GoMoCqp0BjOQq
-egG3QQC3gRM/0BgiUtYKpp1L0AfuYd2czguVOryEgxctUmJRcd4ZEJXW0A/rUXM6XzFb81h9KodI3u2RN3dFGWREzo4XjYlcuVBPJRqlJIsA0Do/5hCvnbfp
-4A5yEw/q0PJ16p3tFLmH0MSFeQC0poFq1SGBTyQ0Tv1spu+5zxyz1TRTzlUa1AQpo5QcLmZb5z9czMbZQZ4ZtJJTPmfoTeVUF0Jyq8mTSq3knGz4SEQ++xQl
-xrKJ6Jlcxfue7DyWW+dTBYjT0ywjoWCqsp1QTxJA3Smg2htABbET6Z+7ugDUDwmo3hvA1PikZmTtPKV8MYuK06yaKLoOMKr5V5Pbmb68lK8vp6TDd0ozzBm9
-3JTxujApfasyYg3O4ZxvBsgXAUXZDwElLFnm5HQlU5wxAMBLPYviV0rMIc5j2GS4td/oUpPcfx3TTtYnaLWi0I8Q1usdQvgmg3xzsUtqnDp6qWDn/a7NHOLs
-NFdh3QPW2bcSjdu5mWjcPZh50fUdQw2aqYvSqBmhEbM2B8EhiS9iyPcuu/lmqr5emlgQoeyTWg0mXguxMzXq1UyjT23q2UFDWwXlLdbN2aDDGb8/tkMA2wF9
-wfkM9Bn+dHVwaON7JfIFUlG6GG2SZk55Rz893HK4UGNcM6d43bgT2g+gbhNQfW8ArSendbOSK9Iybto+6uIIftKzPe0x9T90q7ogkn+rYiuXq1XVFmXki7HN
-XlZvMh3Yab+6ZA7xrF5xWo/7pnVmybcoHVfeb1rNzWlTL2OHs4gCYkcDQ3XBIv7dvLaPOhzxNR/5Wu/PETuOpu9GkDNcJKHZOO0d8xbLo8vXXh5dwzjWbBjH
-nGEcMbSCPYojk5o52Wr/cFC22inZHk/J+//eg6sP/jMAQDxqlw==
+eNqsV39sW1cVPsfP9vOPVu7bLYKiDouo1Zireom7VtQac9MteC2pmjfIH1lZp7f4xTGxnz0/h6gDVlLRag0CtFSt2ECiMNKoGtMGLEIDrYWNMBW6jmrqYO0i
+1MFUMakaGUJiY8HoXvu+d5+f/TwQ/zk5537fPd89597v9U74d/j7Vv8sCj714UCwHvz7a/0PbvrmImAAfEQL3kPOBV4Eqf6l0K76+2de/TUoUclOAiTTwUNk
+V1AGIAPBLCnRX/VTX1y8/7V1f3welDUIEEAaXQi+BUgKwQxg/codJy7+Zc/8d8X4cvAdQDLH4gdOXn78wy8P/8pFtk6eIVcZ2VIwSwIyJXtZ+/Ot286vnQZF
+QQC/DLBFkX0I/vqO4Nlt1y8ETgmR1XKERraduWv92aduO+Ei2C4/SJDCkpVglmxkBM8efv2m4ONPHAMlZu22JL8BSD4u092uS31l9jbj6SdcYMflWXIvAxuR
+s2SagS3sPLY0f23yCig3UDAfjYZDtPRpeQqwfuSuL8wXL1893owzsoHQe4DkXUam951+75nf3PeCi6wUmiVbQzS9L5QlI/RX/fpPN7+9b37figg2x8hGQhRs
+0+37r316+eQZMX6VkR1n8bdf3P/0x06d+L6LbHV4hlxkZC+FsuRdRoY9f/pk8N9bVwS1A2Gm9vors5v2zzz6bUfkBhr56rWp5175vLToIugLzzRgyT9CWXJj
+mBJs+evR9Nxi7vc2DLk5/A746ycPXF9z5J70MqgK8ogepmWsC9MyXvncxn8Nv7r2dRfLN8KPkWGKTdRwlhxgLL/9jjwxdvgzp0EhfLOHG5s9e3AsNeZb/wtQ
+CafZshj+KAKSA4wnevSmS+fn7v2hi2c5fIg8y3gWwlmyxHi+9sjtPzr/UO8fxBnYGLkMSC4xsH0b9375oePTPxHjWoR23YciNF58fn7omX9uX3CRHY3MEDVC
+0/dEsmQyws5m5FtjiYcHhUkg05E3wF/fPry5/+f5GxcagQbLcxE6qQ8wlsHflXd//YUfPOlieTMyS55kLKcjWXKRsaxkzr35foYcarQTY1mKvEUb4ELu2KUL
+oSNi0w9HaR++FKFN/7dHpnoPPvU9Oo5oszTyzkUPkYEo/dUfpbk13ayZt4xrvvsLNfMWc7xcSY5qFaMCai+icE2NJIRrZDgljLzaI4zsnrQwUrvSQssPpIT2
+7E8JXfSpncJRb08IR7E1JSjWlxYK25yIfXa8XInvreb0qjxYzmcGcoVauZrZW9ENvRrvz5UKRvwO3aiZB+8sF4ta1YzdqZsT8WFTr5qZwXK+YJgx+ked1wyS
+UekoR5rRDSGqfikgXMnI715FSYFPCcjxSlEb1XfgEKKFHDQqabocOHorOA0m2cINQ1pVK6Gp+iU/gB8BlNUJADUkobrWh7FCTS/hKvDhKrDxfa0QsapWMq1a
+/B50d+vmZFGqOfhSNl+8TPVFxT57QFQ6U9+tx83JYs3srGPjxGwh+XOD/HVRlJ1MyIOjZWOsUC05pUSjkmYIAJ3rYwnJ5npLDp4QapNBEzqejjPZKpFnSG1S
+WAZAZxloy9oi8CcRjR//cmrLY/c9anXTVLVQa+kmyBiV9GA537n+wXI+yRbyyqBTOxULht62nRwQsthNrlKak2dXw99k5I+voiRYNTE9V6i5z5Otx2rnehoE
+SbqaVSSVTDVkFXRzGkDdIKHa60MFcS3Sf27uAVA/IaF6qw8zo+OakbfqlIvlPCr2Bdamox2Ecc17msRkevJy0TlOaVvvjGaYU3q1reIOmIzeZYya95wtOvcm
+yE2IJXq5ohtthoiu9xK9QZCkqy3Rhap67Ko+gKAOsG6CisntBP1v7ycHXldlG0+HLSz3Ychtl6LsBp8Sluvm+GQtV54yAMCtL0PxuqRYQpJjWKqIt0prSnOY
+PzCmVawHaOOuQi9B2CtqC8J9I3KfaF1WozTRLQVb77VtlpBkq3mrOQ7QEe/WPWJyt+5hWfTLDAMtPeNAae0ZqZWz6TDAFonbXuQu13rWco1ct0wMRKp6lNak
+STYhNmSG3D3TmtP0ExZooBsof7xEzXbamvH9YxR8GAX0JOfuwsNWUVNmy8ZdPHK7rig9TDZZMyfcpoou7vhs02BSMyf43IgF7QZQV0mofsSH9QcmdbNWKNMx
+bnsxO3Akr9azMi0D8D+8Aw4Q2fuqYmZWuKqanyXIP0Ms9fJ6m3eXrfaaS5aQzOs1++oRd+oIy55Daafy+6aTI5k09SqusZ0+IK5pUcgBFuvyTjacvq0R/6hC
+/hHlrRFbjqan1yoYgkhotvooO9zFlgu5li0XbE6inc1J2DYnZmgly+TExjVzvJOzs1m6uXX2hUTF+//ug3cf/GcAaQ78sQ==
 `

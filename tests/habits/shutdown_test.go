@@ -41,7 +41,7 @@ func TestShutdownBesideEmbeddedReference(t *testing.T) {
 		var own, other atomic.Int32
 		type proxy struct {
 			Admin
-			OrderServer
+			Order
 		}
 		for _, server := range []OrderServer{buffer{shutdowns: &own}, proxy{Admin: NewAdmin(service{&other})}} {
 			fixture.Must(vat.Spawn[Order](v, OrderMethods, func() OrderServer { return server }, vat.KeepAlive()))

@@ -170,3 +170,23 @@ func TestTailAfterItemsKeepsOrder(t *testing.T) {
 		})
 	}
 }
+
+// TestTailAfterItemsFreesObject has a slow listener, and a tail call that returns a reference.
+func TestTailAfterItemsFreesObject(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, b := t.Context(), newBackend(0, nil)
+		fixture.Check(t, vatwork.Publish(ctx, sim.Start("host"), "opener", OpenerFunc(func(ctx context.Context, log Log) (Order, error) {
+			err := log.Write(ctx, "opening")
+			return b.shop.Place(vat.Tail(ctx), "tea"), err
+		})))
+		opener := vatwork.Find[Opener](sim.Start("user"), "opener")
+		open := func(takes time.Duration) Order {
+			return opener.Open(ctx, LogFunc(func(context.Context, string) error { time.Sleep(takes); return nil }))
+		}
+		slow, began := open(time.Minute), time.Now()
+		if fixture.Check(t, open(0).Resolve(ctx)); time.Since(began) > 10*time.Second {
+			t.Error("a call has waited for another caller's listener")
+		}
+		fixture.Check(t, slow.Resolve(ctx))
+	})
+}

@@ -60,14 +60,11 @@ func (c repeatedCall) markNested() (err error) {
 	if !isNested || err != nil {
 		return err
 	}
-	_, mayBeCallback := c.options.Rerunnable.(*nestedMethod)
-	if c.mode == posted || c.mode == streamed && !mayBeCallback {
+	if c.mode.waitsForRoom() {
 		if label := c.to.Label(); label != nil && label.IsDurable() {
 			return errNestedMessage
 		}
-	}
-	if c.mode == posted { // Nobody would learn that its work was refused. Like any outside effect, it is repeated with its method.
-		return nil
+		return nil // Its sender might never learn that its work was refused. Like any outside effect, it is repeated with its method.
 	}
 	c.ctx = keepTail(callctx.WithImplicit(withoutTail(c.ctx), nestedMark), c.ctx) // A tail call reads its context again.
 	c.local.Caller, err = callctx.AddImplicit(c.local.Caller, nestedMark)
