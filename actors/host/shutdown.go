@@ -27,7 +27,7 @@ func ShutdownOf(x any, methods []capability.Method) Shutdown {
 	case interface{ Shutdown(context.Context) error }:
 		NoteSchemaShutdown(x, methods)
 		t := reflect.TypeOf(x)
-		if _, isOfSchema := schemaShutdowns.Load(t); !isOfSchema && !callsOtherShutdown(t) {
+		if _, isOfSchema := schemaShutdowns.Load(t); !isOfSchema && !callsOtherShutdown(t, nil) {
 			return x.Shutdown
 		}
 	}
@@ -53,11 +53,13 @@ var (
 	shutdownType  = reflect.TypeFor[interface{ Shutdown(context.Context) error }]()
 )
 
-// callsOtherShutdown reports whether t is or embeds a reference with a Shutdown method, which would call another object.
-func callsOtherShutdown(t reflect.Type) bool {
-	if !t.Implements(shutdownType) {
+// callsOtherShutdown reports whether t is or embeds a reference with a Shutdown method, which would call another object. outer has the
+// types that embed t, because a type can embed a pointer to itself.
+func callsOtherShutdown(t reflect.Type, outer []reflect.Type) bool {
+	if !t.Implements(shutdownType) || slices.Contains(outer, t) {
 		return false
 	}
+	outer = append(outer, t)
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -65,7 +67,7 @@ func callsOtherShutdown(t reflect.Type) bool {
 		return t.Implements(referenceType)
 	}
 	for field := range t.Fields() {
-		if field.Anonymous && (field.Name == "Ref" && t.NumField() == 1 || callsOtherShutdown(field.Type)) {
+		if field.Anonymous && (field.Name == "Ref" && t.NumField() == 1 || callsOtherShutdown(field.Type, outer)) {
 			return true
 		}
 	}

@@ -28,9 +28,10 @@ func TestFacetDoesNotCallSchemaShutdown(t *testing.T) {
 	})
 }
 
-// A buffer embeds a reference, and has its own Shutdown method.
+// A buffer embeds a reference and a parent, and has its own Shutdown method.
 type buffer struct {
 	Order
+	*buffer
 	shutdowns *atomic.Int32
 }
 
