@@ -44,7 +44,7 @@ func TestShutdownBesideEmbeddedReference(t *testing.T) {
 			Admin
 			Order
 		}
-		for _, server := range []OrderServer{buffer{shutdowns: &own}, proxy{Admin: NewAdmin(service{&other})}} {
+		for _, server := range []OrderServer{buffer{buffer: new(buffer), shutdowns: &own}, proxy{Admin: NewAdmin(service{&other})}} {
 			fixture.Must(vat.Spawn[Order](v, OrderMethods, func() OrderServer { return server }, vat.KeepAlive()))
 		}
 		if fixture.Check(t, v.Close()); own.Load() != 1 || other.Load() != 0 {
