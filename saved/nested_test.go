@@ -131,6 +131,17 @@ func TestNestedOneWayWrite(t *testing.T) {
 	}, "file")
 }
 
+// TestOneWayCallbackIsSent has a reminder call a worker, which reports its progress to a durable object.
+func TestOneWayCallbackIsSent(t *testing.T) {
+	atDepots(t, func(d *depot) {
+		progress := d.script(addOne)
+		work := d.script(func(ctx context.Context, _ *purse) error { return d.at("progress").Run(vat.OneWay(ctx), progress) })
+		d.remind("job", func(ctx context.Context, _ *purse) error { return d.at("worker").Run(ctx, work) })
+		time.Sleep(5 * time.Second)
+		d.wantCents("progress", 1)
+	}, "file")
+}
+
 // TestNestedCallsThatGoOn has a method that runs twice make the calls that it may make. Each leaves one cent at its target.
 func TestNestedCallsThatGoOn(t *testing.T) {
 	atDepots(t, func(d *depot) {

@@ -34,7 +34,7 @@ func (s *sender) sendOneWay(ctx context.Context, send func(context.Context) erro
 		if exc.TypeOf(err) != exc.Overloaded || s.ctx.Err() != nil {
 			return err
 		}
-		if !errors.Is(err, vat.NotRun) && !s.cell.has(handedOff) { // That reference is the result of a call, which has run.
+		if !errors.Is(err, vat.NotRun) && !s.cell.has(pipelined|handedOff) { // That reference is the result of a call, which may have run.
 			s.violated("a refusal lacks NotRun: %v", err)
 		}
 		s.sleep(pause)

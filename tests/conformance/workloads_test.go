@@ -202,6 +202,9 @@ func (w *world) checkDirect() {
 		w.sim.Kill(w.sim.Node("host"))
 	}
 	const probes = 4
+	if w.cell.has(durable, stream) { // Its items store nothing, so the stream fails after a move. The probes are a new one.
+		w.finish(0, s.start(func(ctx context.Context) { s.sendAll(ctx, probeItem+probes, 1, pace) }))
+	}
 	if !w.finish(0, s.start(func(ctx context.Context) { s.sendAll(ctx, probeItem, probes, pace) })) {
 		return
 	}

@@ -61,7 +61,8 @@ func (c repeatedCall) markNested() (err error) {
 		return err
 	}
 	if c.mode.waitsForRoom() {
-		if label := c.to.Label(); label != nil && label.IsDurable() {
+		_, mayBeCallback := c.options.Rerunnable.(*nestedMethod) // Its object may have no way to use saved.Send.
+		if label := c.to.Label(); !mayBeCallback && label != nil && label.IsDurable() {
 			return errNestedMessage
 		}
 		return nil // Its sender might never learn that its work was refused. Like any outside effect, it is repeated with its method.
