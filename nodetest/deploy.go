@@ -183,9 +183,11 @@ func (s *Simulation) boot(p *process, cfg *vatwork.Config) error {
 
 // isOutlived reports whether p has stopped, and its cluster has gone on without it. Then new nodes don't need its address.
 func (s *Simulation) isOutlived(p *process) bool {
-	return !p.isRunning() && slices.ContainsFunc(s.allProcesses(), func(other *process) bool {
-		return other.isRunning() && !slices.Contains(other.missing, p.name)
-	})
+	hasMet := func(other *process) bool { return other.isRunning() && !slices.Contains(other.missing, p.name) }
+	if !p.isRunning() && slices.ContainsFunc(s.allProcesses(), hasMet) {
+		p.wasOutlived.Store(true)
+	}
+	return p.wasOutlived.Load()
 }
 
 // seedKey creates a key that depends only on the seed and the name, because vat IDs decide which node gets which shards.

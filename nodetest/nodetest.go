@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,6 +48,8 @@ type process struct {
 	ctx     context.Context // ends when the node has stopped or crashed
 	cancel  func()
 	missing []string // the nodes in its Config.Join that were stopped when it started
+
+	wasOutlived atomic.Bool // see isOutlived
 }
 
 // New returns an empty cluster that uses real time and real sockets. Test cleanup stops it and removes its nodes'

@@ -62,13 +62,16 @@ func TestNewNodesAwaitOwner(t *testing.T) {
 	})
 }
 
-// TestServeAfterReplacement begins a kind at a new node, long after another one has left the cluster.
+// TestServeAfterReplacement begins a kind long after a node was replaced, and after the others have restarted together.
 func TestServeAfterReplacement(t *testing.T) {
 	fileDepot(t, func(d *depot) {
 		d.sim.Start("steady")
 		d.check(d.sim.Start("replaced").Close())
 		time.Sleep(10 * time.Minute)
-		d.check(d.serve(d.Context(), d.sim.Start("host")))
+		d.check(errors.Join(d.sim.Start("host").Close(), d.sim.Node("steady").Close()))
+		d.sim.Restart("steady")
+		d.sim.Restart("host")
+		d.check(d.serve(d.Context(), d.sim.Node("host")))
 	})
 }
 
