@@ -198,7 +198,7 @@ func (c *campaign) serve(ctx context.Context, node *vatwork.Node) error {
 	}
 	defer s.Release()
 	journals := saved.KindOf("journal", api.JournalMethods, func(_ context.Context, s api.JournalState) (api.JournalServer, error) {
-		return &journal{s, c.ledger, map[string]bool{}}, nil
+		return &journal{s, h.ledger, map[string]bool{}}, nil // c has references, whose finalizers would keep each run in memory.
 	})
 	sinks := saved.KindOf("sink", api.DepotMethods, func(context.Context, api.JournalState) (api.DepotServer, error) {
 		return &receiver{host: h, work: 5 * time.Millisecond}, nil
