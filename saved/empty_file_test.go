@@ -50,7 +50,7 @@ func TestServeAwaitsCluster(t *testing.T) {
 	})
 }
 
-// TestNewNodesAwaitOwner has two new nodes meet only each other.
+// TestNewNodesAwaitOwner checks that Serve fails at a new node while the kind's owner is down, even if another new node has joined.
 func TestNewNodesAwaitOwner(t *testing.T) {
 	fileDepot(t, func(d *depot) {
 		d.deploy()
@@ -62,7 +62,7 @@ func TestNewNodesAwaitOwner(t *testing.T) {
 	})
 }
 
-// TestServeAfterReplacement begins a kind long after a node was replaced, and after the others have restarted together.
+// TestServeAfterReplacement checks that Serve doesn't wait for a node that was replaced long ago, even after a full restart.
 func TestServeAfterReplacement(t *testing.T) {
 	fileDepot(t, func(d *depot) {
 		d.sim.Start("steady")

@@ -290,7 +290,7 @@ func TestOutsidersOutcomeAfterCall(t *testing.T) {
 	}, "shared")
 }
 
-// TestKeyStoresNoRefusal retries a keyed call that its method has refused.
+// TestKeyStoresNoRefusal checks that vat.Refuse isn't stored as the outcome of an idempotency key, so a retry runs the method.
 func TestKeyStoresNoRefusal(t *testing.T) {
 	atDepots(t, func(d *depot) {
 		var runs atomic.Int32

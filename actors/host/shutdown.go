@@ -14,8 +14,8 @@ import (
 // A Shutdown is an object's Shutdown method, in its most general form.
 type Shutdown func(context.Context) error
 
-// ShutdownOf returns the Shutdown method of x, or nil. The method may take a context, and may return an error. If it implements a
-// schema's method, only callers may call it, and the result is nil.
+// ShutdownOf returns the Shutdown method of x, or nil. The method may take a context, and may return an error. The result is also
+// nil if Shutdown implements an RPC method of a schema, because the runtime must not call that.
 func ShutdownOf(x any, methods []capability.Method) Shutdown {
 	switch x := x.(type) {
 	case interface{ Shutdown() }:
@@ -34,11 +34,11 @@ func ShutdownOf(x any, methods []capability.Method) Shutdown {
 	return nil
 }
 
-// schemaShutdowns has each reflect.Type whose Shutdown method has served a schema.
+// schemaShutdowns is the set of Go types whose Shutdown method implements an RPC method.
 var schemaShutdowns sync.Map
 
-// NoteSchemaShutdown is called when x becomes an object. The same value may also serve an interface without the method shutdown, and
-// the end of that object must not call it.
+// NoteSchemaShutdown records the type of x if methods has an RPC method named shutdown. The same value may also serve another
+// interface, and releasing that object must not call Shutdown.
 func NoteSchemaShutdown(x any, methods []capability.Method) {
 	if _, has := x.(interface{ Shutdown(context.Context) error }); !has {
 		return

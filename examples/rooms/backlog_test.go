@@ -10,7 +10,7 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
-// TestManyRemindersAreDue has more of them due at once than one write can store.
+// TestManyRemindersAreDue checks that all reminders fire, even if more are due than one write can store.
 func TestManyRemindersAreDue(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		const n = saved.MaxEntries + 1

@@ -171,7 +171,7 @@ func TestTailAfterItemsKeepsOrder(t *testing.T) {
 	}
 }
 
-// TestTailAfterItemsFreesObject has a slow listener, and a tail call that returns a reference.
+// TestTailAfterItemsFreesObject checks that one caller's slow callback doesn't block other callers when the method ends in a tail call.
 func TestTailAfterItemsFreesObject(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		ctx, b := t.Context(), newBackend(0, nil)

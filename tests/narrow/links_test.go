@@ -61,7 +61,7 @@ func (x expiring) Written(ctx context.Context) ([]uint32, error) {
 	return nil, saved.Write(ctx, grant)
 }
 
-// TestResultExpiresWithItsLink cuts the link's node off just before the expiry. The result's host must not go on.
+// TestResultExpiresWithItsLink checks that a reference obtained through a link stops working when the link expires, even during a partition.
 func TestResultExpiresWithItsLink(t *testing.T) {
 	simulate(t, func(t *testing.T, ctx context.Context, w *world) {
 		bob, dave := w.Node("bob"), w.Node("dave")

@@ -74,7 +74,8 @@ func (m *Incoming) hasSent() bool {
 	})
 }
 
-// goOnAfterReturn lets the object's next method begin while m waits for what it has sent. That method's calls would overtake a tail call.
+// goOnAfterReturn lets the object's next method begin while m waits for what it has sent. It doesn't if m has a pending tail call,
+// because the next method's calls would overtake that.
 func (m *Incoming) goOnAfterReturn() {
 	if m.ending != tailCalled {
 		m.GoOn()

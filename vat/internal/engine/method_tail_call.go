@@ -119,8 +119,8 @@ func (r *Ref) markTailTarget() {
 	}
 }
 
-// noteOvertaking is called before any call on r, which may be null. A method's later call, such as a deferred one, would overtake its
-// tail call on the same reference.
+// noteOvertaking makes the current method fail if it has a pending tail call on r, because the call that is being sent, such as a
+// deferred one, would run first. r may be null.
 func (r *Ref) noteOvertaking() {
 	if r == nil || r.state.Load()&hadTailCall == 0 && (r.source == nil || !r.source.hadTailCall.Load()) {
 		return

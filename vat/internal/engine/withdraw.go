@@ -16,7 +16,8 @@ import (
 // reference's later calls at its next object. One-way messages stay at a vat that is stopping, because nobody could retry them, and its
 // deadline ends the wait.
 //
-// Stream items stay, and the call after them reports the move. The object may only be slow, and a log would lose them.
+// Stream items aren't withdrawn, because the object may be slow rather than stuck, and would still process them. The sender's next
+// call fails with StreamMoved.
 
 var errWithdrawn = fault.ErrorOf(&rpc.Exception{
 	Type: rpc.Disconnected, Reason: "the call was withdrawn: the name leads to another object now, and the former one begins no calls",

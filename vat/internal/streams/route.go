@@ -102,8 +102,8 @@ func (x stop) hasLeft() bool { return x.object != Several && !x.isLossy && x.isS
 // isStale reports whether the relay would send a call to another object now.
 func (x stop) isStale() bool { return x.object == Several || x.relay.Object() != x.object }
 
-// SkipsStuckItems reports whether a caller may call Reset without waiting for the open items, because it has got the error
-// already, and some of them are at a former object that may never end them. If one fails later, that is a new failure of s.
+// SkipsStuckItems reports whether WaitStreaming should return without waiting for unfinished items. It should if the caller has
+// already received the stream's error, and the name has moved away from a stalled object. A skipped item that fails later is reported then.
 func (s *Stream) SkipsStuckItems(by Caller) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -233,8 +233,8 @@ type Loss interface {
 	IsExcused() bool       // It has ended without a dead letter, because the caller of its method has got an error.
 }
 
-// prefersLocked reports whether a new loss replaces the recorded one. One loss stands for all of a failed stream, but a
-// canceled item may become no dead letter, and the items behind it may have other senders.
+// prefersLocked reports whether a new loss replaces the recorded one. A failed stream reports only one dead letter. A
+// canceled item may not produce one, so it must not hide the failure of another sender's item.
 func (s *Stream) prefersLocked(lost Loss) bool {
 	return s.failed == nil || s.lost == nil || s.lost.IsExcused() || s.lost.IsCanceled() && !lost.IsCanceled()
 }
