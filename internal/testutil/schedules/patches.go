@@ -34,7 +34,7 @@ var patches = []patch{
 	{"runtime/runtime2.go", `(?m)\tbubble +\*synctestBubble$`, "$0; sim simG", 1},
 	{"runtime/proc.go", `\trandinit\(\)`, "simInit(); $0", 1},
 	{"runtime/proc.go", `\tif procresize\(procs\) != nil`, "if sim.on { procs, sched.customGOMAXPROCS, debug.gcstoptheworld = 1, true, 2 }; $0", 1},
-	{"runtime/proc.go", `func dolockOSThread\(.*\{`, "$0 if sim.on && getg().goid == 1 { return }", 1}, // Threads would start in a race, and move objects.
+	{"runtime/proc.go", `func ([Uu]nl|[Ll])ockOSThread\(.*\{`, "$0 if sim.on && getg().goid == 1 { return }", 4}, // Threads would start in a race, and move objects.
 	{"runtime/debug.go", `\tif n <= 0 \{`, "\tif n <= 0 || sim.on {", 1},
 	{"runtime/proc.go", `\tnewg\.trackingSeq = `, "simNew(newg, callergp); $0", 1},
 	{"runtime/proc.go", `func os_beforeExit\(.*\{`, "$0 simExit()", 1},
