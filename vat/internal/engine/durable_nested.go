@@ -42,7 +42,7 @@ func IsNested(ctx context.Context) (is bool) {
 
 // errNestedMessage stands in for the refusal of a message's or an item's write, which its sender would never learn of.
 var errNestedMessage = errors.New("a keyed method, a message or a reminder can run again, so it can't send a one-way message or a stream item " +
-	"to a durable object: use saved.Send, or make a call")
+	"to a durable object: use saved.Send, or make a call with an idempotency key that is the same in each run")
 
 // A repeatedCall is a Call that the runtime may make again, by running its method again or in vat.RetryWithKey.
 type repeatedCall struct{ *Call }
