@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	"github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/transport"
@@ -169,25 +170,28 @@ func (s *Simulation) boot(p *process, cfg *vatwork.Config) error {
 	cfg.Listen = netip.AddrPortFrom(p.sockets.IP(), vatPort).String()
 	cfg.Gossip = netip.AddrPortFrom(p.sockets.IP(), gossipPort).String()
 	cfg.Advertise, cfg.AdvertiseGossip, cfg.Allow = "", "", s.allowFile()
-	for _, other := range s.allProcesses() {
+	for _, other := range s.allProcesses() { // A name keeps its address, and its latest run decides.
 		address := other.node.Member().GossipAddr()
-		if other.name == p.name || slices.Contains(cfg.Join, address) || s.isOutlived(other) {
-			continue
-		}
-		if cfg.Join = append(cfg.Join, address); !other.isRunning() {
-			p.missing = append(p.missing, other.name)
+		switch s.noteIfOutlived(other); {
+		case other.name == p.name:
+		case other.wasOutlived.Load():
+			cfg.Join = slices.DeleteFunc(cfg.Join, func(a string) bool { return a == address })
+		case !slices.Contains(cfg.Join, address):
+			cfg.Join = append(cfg.Join, address)
 		}
 	}
 	return s.seedKey(filepath.Join(cfg.Data, "key.pem"), p.name)
 }
 
-// isOutlived reports whether p has stopped, and its cluster has gone on without it. Then new nodes don't need its address.
-func (s *Simulation) isOutlived(p *process) bool {
-	hasMet := func(other *process) bool { return other.isRunning() && !slices.Contains(other.missing, p.name) }
-	if !p.isRunning() && slices.ContainsFunc(s.allProcesses(), hasMet) {
+// noteIfOutlived records whether p has stopped while a node that has met it goes on. Then new nodes don't need its address.
+func (s *Simulation) noteIfOutlived(p *process) {
+	hasMet := func(other *process) bool {
+		return other.isRunning() && other.name != p.name &&
+			slices.ContainsFunc(other.node.Member().Members(), func(m cluster.Member) bool { return m.ID == p.node.Vat().ID() })
+	}
+	if !p.isRunning() && !p.wasOutlived.Load() && slices.ContainsFunc(s.allProcesses(), hasMet) {
 		p.wasOutlived.Store(true)
 	}
-	return p.wasOutlived.Load()
 }
 
 // seedKey creates a key that depends only on the seed and the name, because vat IDs decide which node gets which shards.

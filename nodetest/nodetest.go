@@ -47,9 +47,8 @@ type process struct {
 	data    string          // Config.Data as the test has set it: see Simulation.folders
 	ctx     context.Context // ends when the node has stopped or crashed
 	cancel  func()
-	missing []string // the nodes in its Config.Join that were stopped when it started
 
-	wasOutlived atomic.Bool // see isOutlived
+	wasOutlived atomic.Bool // see noteIfOutlived
 }
 
 // New returns an empty cluster that uses real time and real sockets. Test cleanup stops it and removes its nodes'
@@ -142,7 +141,10 @@ func (c *Cluster) start(name string, set []func(*vatwork.Config)) (_ *process, e
 	go func() {
 		<-p.node.Vat().Done()
 		p.cancel()
-		if c.sim != nil && !p.machine.HasCrashed() {
+		if c.sim == nil {
+			return
+		}
+		if c.sim.noteIfOutlived(p); !p.machine.HasCrashed() {
 			_ = p.node.Close() // as Node.Run does if an actor's failure has closed the vat
 		}
 	}()

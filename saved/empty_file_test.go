@@ -75,6 +75,38 @@ func TestServeAfterReplacement(t *testing.T) {
 	})
 }
 
+// TestServeAfterOthersWentOn checks that a simulation's new node doesn't wait for one that another has seen stop.
+func TestServeAfterOthersWentOn(t *testing.T) {
+	for name, restarts := range map[string]bool{"all restart, and then one stops": true, "only the last to stop restarts": false} {
+		t.Run(name, func(t *testing.T) {
+			fileDepot(t, func(d *depot) {
+				gone, steady := d.sim.Start("gone"), d.sim.Start("steady")
+				d.sim.Kill(gone)
+				d.sim.Kill(steady)
+				d.sim.Start("steady")
+				if restarts {
+					d.check(d.sim.Start("gone").Close())
+				}
+				time.Sleep(10 * time.Minute)
+				d.check(d.serve(d.Context(), d.sim.Start("host")))
+			})
+		})
+	}
+}
+
+// TestNewNodesAwaitUnmetOwner checks that a simulation's new node waits for an owner that the running node has never reached.
+func TestNewNodesAwaitUnmetOwner(t *testing.T) {
+	fileDepot(t, func(d *depot) {
+		d.deploy()
+		owner := d.host()
+		d.sim.Partition("host")
+		d.sim.Start("second")
+		d.sim.Kill(owner)
+		d.sim.Heal()
+		fixture.WantError(d.T, d.serve(d.Context(), d.sim.Start("third")), "no member answers at "+owner.Member().GossipAddr())
+	})
+}
+
 // TestServeWithoutWaiting has the nodes that must start although nobody answers.
 func TestServeWithoutWaiting(t *testing.T) {
 	fileDepot(t, func(d *depot) {
