@@ -174,7 +174,8 @@ func (s *Simulation) boot(p *process, cfg *vatwork.Config) error {
 		address := other.node.Member().GossipAddr()
 		switch s.noteIfOutlived(other); {
 		case other.name == p.name:
-		case other.wasOutlived.Load():
+			other.hasNextRun.Store(true)
+		case other.wasOutlived.Load() && !other.hasNextRun.Load():
 			cfg.Join = slices.DeleteFunc(cfg.Join, func(a string) bool { return a == address })
 		case !slices.Contains(cfg.Join, address):
 			cfg.Join = append(cfg.Join, address)

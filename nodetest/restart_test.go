@@ -1,0 +1,34 @@
+package nodetest_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/nodetest"
+)
+
+// TestRestartsAtOnce checks that nodes which restart together meet, while the last node to stop stays down.
+func TestRestartsAtOnce(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		all := []string{"a", "b", "last"}
+		for _, name := range all {
+			sim.Deploy(name, func(context.Context, *vatwork.Node) error { return nil })
+		}
+		time.Sleep(time.Second)
+		for _, name := range all {
+			sim.Kill(sim.Node(name))
+		}
+		var restarts sync.WaitGroup
+		for _, name := range all[:2] {
+			restarts.Go(func() { sim.Restart(name) })
+		}
+		restarts.Wait()
+		time.Sleep(time.Minute)
+		if sim.Node("a").Member().NameOf(sim.Node("b").Vat().ID()) != "b" {
+			t.Error("a hasn't met b")
+		}
+	})
+}
