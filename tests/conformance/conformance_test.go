@@ -27,7 +27,7 @@ var (
 )
 
 // attempts is how often a listed cell must pass before its fault counts as fixed. Some faults need a certain schedule.
-const attempts = 5
+const attempts = 20
 
 func TestMain(m *testing.M) {
 	_ = flag.Set("nodetest.quiet", "true") // The workloads cause panics and dead letters, and account for them.
@@ -75,7 +75,7 @@ func TestGuarantees(t *testing.T) {
 // the name's holder, which then waits for the release of the results. Most schedules have such a lookup.
 func TestCanceledLookupsDontProlongStop(t *testing.T) {
 	longtests.Extra(t)
-	for range attempts {
+	for range 5 {
 		simulate(t, kept|pool|balanced|fresh|message|do|client|instrumented|slow|allStop, false)
 	}
 }
@@ -85,7 +85,7 @@ func TestCanceledLookupsDontProlongStop(t *testing.T) {
 func TestJointStopEndsWithItsWork(t *testing.T) {
 	longtests.Slow(t)
 	longtests.Extra(t)
-	for range longtests.Pick(2, 2*attempts) {
+	for range longtests.Pick(2, 10) {
 		simulate(t, kept|actor|balanced|held|call|method|remote|instrumented|longGrace|lengthy|allStop, false)
 	}
 }
