@@ -211,7 +211,7 @@ func TestCanceledShutdownAborts(t *testing.T) {
 		if err := v.Shutdown(ctx); !errors.Is(err, context.Canceled) {
 			t.Errorf("Shutdown() = %v, want the cancellation", err)
 		}
-		if err := v.Close(); err != nil || time.Since(began) > 0 {
+		if err := v.Close(); err != nil || time.Since(began) > time.Second/2 {
 			t.Errorf("Close() = %v after %v, want nil at once", err, time.Since(began))
 		}
 	})
