@@ -33,6 +33,7 @@ type logins struct {
 	client    *vatwork.Client
 	admin     *vatwork.Node // revokes links, and has no faults of its own
 	pipelines bool          // Calls don't wait for their references, so the hosts pass them on.
+	movedBy   time.Time     // when the latest graceful stop has to let its objects go
 
 	mu        sync.Mutex
 	isRevoked map[string]bool
@@ -134,7 +135,7 @@ func (l *logins) share(ctx context.Context, login string) (api.Service, func(con
 }
 
 func (l *logins) revoke(login string, fault int, revoke func(context.Context) error) {
-	ctx, cancel := context.WithTimeout(l.t.Context(), revokeWithin)
+	ctx, cancel := context.WithTimeout(l.t.Context(), max(time.Until(l.movedBy), 0)+revokeWithin)
 	defer cancel()
 	if err := vat.Retry(ctx, func() error { return revoke(ctx) }); err != nil {
 		l.t.Errorf("revocation: %s, fault %d: %v", login, fault, err)
@@ -176,6 +177,7 @@ var failovers = []revokeFault{
 	func(l *logins, host string) string {
 		front := l.front
 		l.sim.PartitionOneWay(front, host)
+		l.movedBy = time.Now().Add(kernel.Of(l.sim.Node(front).Vat()).Grace) // It waits for the calls that the cut has stalled.
 		go l.sim.Node(front).Close()
 		return front
 	},
