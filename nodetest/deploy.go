@@ -170,7 +170,7 @@ func (s *Simulation) boot(p *process, cfg *vatwork.Config) error {
 	cfg.Listen = netip.AddrPortFrom(p.sockets.IP(), vatPort).String()
 	cfg.Gossip = netip.AddrPortFrom(p.sockets.IP(), gossipPort).String()
 	cfg.Advertise, cfg.AdvertiseGossip, cfg.Allow = "", "", s.allowFile()
-	for _, other := range s.allProcesses() { // A name keeps its address, and its latest run decides.
+	for _, other := range s.allProcesses() { // A restarted node keeps its address, so its latest run overrides earlier ones.
 		address := other.node.Member().GossipAddr()
 		switch s.noteIfOutlived(other); {
 		case other.name == p.name:
@@ -184,7 +184,7 @@ func (s *Simulation) boot(p *process, cfg *vatwork.Config) error {
 	return s.seedKey(filepath.Join(cfg.Data, "key.pem"), p.name)
 }
 
-// noteIfOutlived records whether p has stopped while a node that has met it goes on. Then new nodes don't need its address.
+// noteIfOutlived marks p if it has stopped and a running node knows it as a member. New nodes then leave it out of Config.Join.
 func (s *Simulation) noteIfOutlived(p *process) {
 	hasMet := func(other *process) bool {
 		return other.isRunning() && other.name != p.name &&

@@ -49,7 +49,7 @@ type process struct {
 	cancel  func()
 
 	wasOutlived atomic.Bool // see noteIfOutlived
-	hasNextRun  atomic.Bool // That run may still be starting, and then isn't listed yet.
+	hasNextRun  atomic.Bool // The node is restarting or has restarted. The new run is listed only once it has started.
 }
 
 // New returns an empty cluster that uses real time and real sockets. Test cleanup stops it and removes its nodes'

@@ -10,7 +10,7 @@ import (
 	"github.com/vatwork/vatwork/nodetest"
 )
 
-// TestRestartsAtOnce checks that nodes which restart together meet, while the last node to stop stays down.
+// TestRestartsAtOnce checks that two nodes form one cluster if they restart concurrently while a third stays down.
 func TestRestartsAtOnce(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		all := []string{"a", "b", "last"}

@@ -75,7 +75,7 @@ func TestServeAfterReplacement(t *testing.T) {
 	})
 }
 
-// TestServeAfterOthersWentOn checks that a simulation's new node doesn't wait for one that another has seen stop.
+// TestServeAfterOthersWentOn checks that Serve at a new simulated node doesn't wait for a node that stopped while another kept running.
 func TestServeAfterOthersWentOn(t *testing.T) {
 	for name, restarts := range map[string]bool{"all restart, and then one stops": true, "only the last to stop restarts": false} {
 		t.Run(name, func(t *testing.T) {
