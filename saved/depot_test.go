@@ -74,21 +74,18 @@ func onStores(t *testing.T, stores []string, f func(t *testing.T, run func(func(
 				longtests.Extra(t)
 			}
 			var proxy *pg.Proxy
+			var address string
 			if store == "postgres" {
 				longtests.Slow(t)
-				server := pg.New(t)
-				t.Cleanup(server.Remove)
-				server.NoSync = true
-				fixture.Check(t, server.Create())
+				proxy, address = newDatabase(t)
 				simulator.AwaitRealIO(t)
-				proxy = pg.NewProxy(t, server)
 			}
 			f(t, func(body func(*depot)) {
 				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 					d := &depot{T: t, sim: sim, store: store, proxy: proxy}
 					d.kinds = []AnyKind{Implement(purses, walletapi.WalletMethods, d.open)}
 					if proxy != nil {
-						d.pool = fixture.Must(sql.Open("postgres", proxy.Address()))
+						d.pool = fixture.Must(sql.Open("postgres", address))
 						d.pool.SetMaxIdleConns(17)
 						t.Cleanup(func() { d.pool.Close() })
 					}
@@ -97,6 +94,27 @@ func onStores(t *testing.T, stores []string, f func(t *testing.T, run func(func(
 			})
 		})
 	}
+}
+
+// depotServer is shared by all depots, because creating a server takes longer than most of their tests.
+var depotServer *pg.Server
+
+// newDatabase returns a proxy for depotServer, and the address of an empty database behind that proxy.
+func newDatabase(t *testing.T) (*pg.Proxy, string) {
+	t.Helper()
+	if depotServer == nil {
+		server := pg.New(t)
+		AfterTests = append(AfterTests, server.Remove)
+		server.NoSync = true
+		fixture.Check(t, server.Create())
+		depotServer = server
+	}
+	admin := fixture.Must(sql.Open("postgres", depotServer.Address()))
+	t.Cleanup(func() { admin.Close() })
+	fixture.Must(admin.Exec("CREATE DATABASE depot"))
+	t.Cleanup(func() { fixture.Must(admin.Exec("DROP DATABASE depot WITH (FORCE)")) })
+	proxy := pg.NewProxy(t, depotServer)
+	return proxy, proxy.Address() + " dbname=depot"
 }
 
 // atDepots runs f with a started host on each store.

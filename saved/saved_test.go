@@ -14,6 +14,9 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
+// AfterTests holds the functions that remove what several tests share.
+var AfterTests []func()
+
 func TestMain(m *testing.M) {
 	// Nodes without Config.GossipKey keep one there, and find each other.
 	folder, err := os.MkdirTemp("", "config")
@@ -24,6 +27,9 @@ func TestMain(m *testing.M) {
 	// The gossip ends without waiting for its last probe.
 	ignoreProbes := goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")
 	goleak.VerifyTestMain(m, ignoreProbes, goleak.IgnoreAnyFunction(longtests.Collector), goleak.Cleanup(func(code int) {
+		for _, f := range AfterTests {
+			f()
+		}
 		os.RemoveAll(folder)
 		os.Exit(code)
 	}))
