@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/base/osutil/clock"
 	"github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/transport"
@@ -170,29 +169,8 @@ func (s *Simulation) boot(p *process, cfg *vatwork.Config) error {
 	cfg.Listen = netip.AddrPortFrom(p.sockets.IP(), vatPort).String()
 	cfg.Gossip = netip.AddrPortFrom(p.sockets.IP(), gossipPort).String()
 	cfg.Advertise, cfg.AdvertiseGossip, cfg.Allow = "", "", s.allowFile()
-	for _, other := range s.allProcesses() { // A restarted node keeps its address, so its latest run overrides earlier ones.
-		address := other.node.Member().GossipAddr()
-		switch s.noteIfOutlived(other); {
-		case other.name == p.name:
-			other.hasNextRun.Store(true)
-		case other.wasOutlived.Load() && !other.hasNextRun.Load():
-			cfg.Join = slices.DeleteFunc(cfg.Join, func(a string) bool { return a == address })
-		case !slices.Contains(cfg.Join, address):
-			cfg.Join = append(cfg.Join, address)
-		}
-	}
+	cfg.Join = s.seedsFor(p.name)
 	return s.seedKey(filepath.Join(cfg.Data, "key.pem"), p.name)
-}
-
-// noteIfOutlived marks p if it has stopped and a running node knows it as a member. New nodes then leave it out of Config.Join.
-func (s *Simulation) noteIfOutlived(p *process) {
-	hasMet := func(other *process) bool {
-		return other.isRunning() && other.name != p.name &&
-			slices.ContainsFunc(other.node.Member().Members(), func(m cluster.Member) bool { return m.ID == p.node.Vat().ID() })
-	}
-	if !p.isRunning() && !p.wasOutlived.Load() && slices.ContainsFunc(s.allProcesses(), hasMet) {
-		p.wasOutlived.Store(true)
-	}
 }
 
 // seedKey creates a key that depends only on the seed and the name, because vat IDs decide which node gets which shards.

@@ -94,6 +94,17 @@ func TestServeAfterOthersWentOn(t *testing.T) {
 	}
 }
 
+// TestServeBesideOtherCluster checks that Serve at a new simulated node doesn't wait for nodes of another cluster.
+func TestServeBesideOtherCluster(t *testing.T) {
+	fileDepot(t, func(d *depot) {
+		inOther := func(c *vatwork.Config) { c.Cluster = "other" }
+		d.sim.Start("steady")
+		d.check(d.sim.Start("stopped", inOther).Close())
+		d.sim.Start("running", inOther)
+		d.check(d.serve(d.Context(), d.sim.Start("host")))
+	})
+}
+
 // TestNewNodesAwaitUnmetOwner checks that a simulation's new node waits for an owner that the running node has never reached.
 func TestNewNodesAwaitUnmetOwner(t *testing.T) {
 	fileDepot(t, func(d *depot) {

@@ -1,0 +1,47 @@
+package nodetest
+
+import (
+	"slices"
+
+	"github.com/vatwork/vatwork/cluster"
+)
+
+// seedsFor returns the default Config.Join of a simulated node that is about to start.
+func (s *Simulation) seedsFor(name string) (seeds []string) {
+	for _, p := range s.allProcesses() { // This comes first, so that of two nodes that restart at the same time, one joins the other.
+		if p.name == name {
+			p.hasNextRun.Store(true)
+		}
+	}
+	for _, p := range s.allProcesses() { // A restarted node keeps its address, so its latest run overrides earlier ones.
+		address := p.node.Member().GossipAddr()
+		switch s.noteIfOutlived(p); {
+		case p.name == name:
+		case p.wasOutlived.Load() && !p.hasNextRun.Load():
+			seeds = slices.DeleteFunc(seeds, func(a string) bool { return a == address })
+		case !slices.Contains(seeds, address):
+			seeds = append(seeds, address)
+		}
+	}
+	return seeds
+}
+
+// noteIfOutlived marks p if it has stopped and a running node knows it as a member. New nodes then leave it out of Config.Join.
+func (s *Simulation) noteIfOutlived(p *process) {
+	hasMet := func(other *process) bool {
+		return other.isRunning() && other.name != p.name &&
+			slices.ContainsFunc(other.node.Member().Members(), func(m cluster.Member) bool { return m.ID == p.node.Vat().ID() })
+	}
+	if !p.isRunning() && !p.wasOutlived.Load() && slices.ContainsFunc(s.allProcesses(), hasMet) {
+		p.wasOutlived.Store(true)
+	}
+}
+
+// onlyOf removes the addresses of other clusters' nodes from seeds. saved.Serve would wait for them in vain.
+func (c *Cluster) onlyOf(name string, seeds []string) []string {
+	clusterAt := map[string]string{}
+	for _, p := range c.allProcesses() {
+		clusterAt[p.node.Member().GossipAddr()] = p.cluster
+	}
+	return slices.DeleteFunc(seeds, func(address string) bool { return clusterAt[address] != name })
+}
