@@ -37,11 +37,11 @@ func (s *Simulation) noteIfOutlived(p *process) {
 	}
 }
 
-// onlyOf removes the addresses of other clusters' nodes from seeds. saved.Serve would wait for them in vain.
-func (c *Cluster) onlyOf(name string, seeds []string) []string {
-	clusterAt := map[string]string{}
-	for _, p := range c.allProcesses() {
-		clusterAt[p.node.Member().GossipAddr()] = p.cluster
+// withoutStrangers removes the nodes of other clusters from seeds, because saved.Serve would wait for them in vain.
+func (c *Cluster) withoutStrangers(seeds []string, clusterName string) []string {
+	isStranger := map[string]bool{}
+	for _, p := range c.allProcesses() { // A node that is restarting may be changing its cluster.
+		isStranger[p.node.Member().GossipAddr()] = p.cluster != clusterName && !p.hasNextRun.Load()
 	}
-	return slices.DeleteFunc(seeds, func(address string) bool { return clusterAt[address] != name })
+	return slices.DeleteFunc(seeds, func(address string) bool { return isStranger[address] })
 }

@@ -116,12 +116,12 @@ func (c *Cluster) start(name string, set []func(*vatwork.Config)) (_ *process, e
 		p.machine, cfg.Join = machine.New(nil), c.addresses()
 		cfg.Logger = slog.New(slog.NewTextHandler(c.log, nil)).With("node", name)
 	}
-	seeds := slices.Clone(cfg.Join)
+	seeds := cfg.Join
 	for _, f := range set {
 		f(&cfg)
 	}
-	if slices.Equal(cfg.Join, seeds) {
-		cfg.Join = c.onlyOf(cfg.Cluster, seeds)
+	if len(seeds) > 0 && len(cfg.Join) > 0 && &cfg.Join[0] == &seeds[0] { // Otherwise the test has set a list of its own.
+		cfg.Join = c.withoutStrangers(cfg.Join, cfg.Cluster)
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()

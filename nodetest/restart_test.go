@@ -23,18 +23,37 @@ func TestRestartsAtOnce(t *testing.T) {
 		sim.Start("last")
 		sim.Deploy("b", idle)
 		time.Sleep(time.Second)
-		all := []string{"a", "b", "last"}
+		for _, name := range []string{"a", "b", "last"} {
+			sim.Kill(sim.Node(name))
+		}
+		restartAtOnce(t, sim, "a", "b")
+	})
+}
+
+// TestRestartsIntoAnotherCluster checks that two nodes find each other if they restart concurrently with a new Config.Cluster.
+func TestRestartsIntoAnotherCluster(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		all, clusterName := []string{"a", "b"}, "old"
+		for _, name := range all {
+			sim.Deploy(name, nil, func(c *vatwork.Config) { c.Cluster = clusterName })
+		}
 		for _, name := range all {
 			sim.Kill(sim.Node(name))
 		}
-		var restarts sync.WaitGroup
-		for _, name := range all[:2] {
-			restarts.Go(func() { sim.Restart(name) })
-		}
-		restarts.Wait()
-		time.Sleep(time.Minute)
-		if sim.Node("a").Member().NameOf(sim.Node("b").Vat().ID()) != "b" {
-			t.Error("a hasn't met b")
-		}
+		clusterName = "new"
+		restartAtOnce(t, sim, "a", "b")
 	})
+}
+
+// restartAtOnce restarts two nodes concurrently, and checks that they meet.
+func restartAtOnce(t *testing.T, sim *nodetest.Simulation, a, b string) {
+	t.Helper()
+	var restarts sync.WaitGroup
+	restarts.Go(func() { sim.Restart(a) })
+	restarts.Go(func() { sim.Restart(b) })
+	restarts.Wait()
+	time.Sleep(time.Minute)
+	if sim.Node(a).Member().NameOf(sim.Node(b).Vat().ID()) != b {
+		t.Errorf("%s hasn't met %s", a, b)
+	}
 }

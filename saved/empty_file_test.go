@@ -105,6 +105,15 @@ func TestServeBesideOtherCluster(t *testing.T) {
 	})
 }
 
+// TestServeWithWrongCluster checks that a simulation keeps a Config.Join that the test has set, even to a node of another cluster.
+func TestServeWithWrongCluster(t *testing.T) {
+	fileDepot(t, func(d *depot) {
+		seed := d.sim.Start("steady").Member().GossipAddr()
+		node := d.sim.Start("host", joining(seed), func(c *vatwork.Config) { c.Cluster = "typo" })
+		fixture.WantError(d.T, d.serve(d.Context(), node), "no member answers at "+seed)
+	})
+}
+
 // TestNewNodesAwaitUnmetOwner checks that a simulation's new node waits for an owner that the running node has never reached.
 func TestNewNodesAwaitUnmetOwner(t *testing.T) {
 	fileDepot(t, func(d *depot) {
