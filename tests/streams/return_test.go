@@ -104,14 +104,13 @@ func TestActorGetsMessageAfterItsCall(t *testing.T) {
 func TestActorGetsMessageAfterItsTimer(t *testing.T) {
 	simulateFile(t, plainFile, func(w *world) {
 		for _, x := range w.feeders(sendDone) {
-			var actor twoparty.Upload
-			joined := make(chan error, 1)
-			actor = fixture.Must(vat.SpawnActor[twoparty.Upload](w.Node("front").Vat(), twoparty.AliasMethods,
+			spawned, joined := make(chan twoparty.Upload, 1), make(chan error, 1)
+			spawned <- fixture.Must(vat.SpawnActor[twoparty.Upload](w.Node("front").Vat(), twoparty.AliasMethods,
 				func(_ context.Context, self vat.Actor) (twoparty.UploadServer, error) {
 					_, err := self.After(time.Second, func(ctx context.Context) {
 						ctx, cancel := context.WithTimeout(ctx, time.Second)
 						defer cancel()
-						joined <- x.Feed(ctx, actor)
+						joined <- x.Feed(ctx, <-spawned)
 					})
 					return writer{file: &w.file}, err
 				}))
