@@ -14,7 +14,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
-// AfterTests holds the functions that remove what several tests share.
+// AfterTests lists cleanup functions that TestMain calls after all tests, for example to stop a shared PostgreSQL server.
 var AfterTests []func()
 
 func TestMain(m *testing.M) {

@@ -168,6 +168,7 @@ func TestDashboardFindsObjectsThroughOutage(t *testing.T) {
 
 func startPostgres(t *testing.T) *pg.Server {
 	server := pg.New(t)
+	t.Cleanup(server.Remove)
 	check(t, server.Create())
 	return server
 }
